@@ -39,6 +39,7 @@ jobs:
         env:
           GH_TOKEN: ${{ github.token }}
       - run: .ci/install-tools
+      - run: rustup component add llvm-tools
       - run: PATH="$PWD/build/tools:$PATH" make soak
 
   coverage:

@@ -15,7 +15,7 @@ KITS = Path(__file__).parent
 TEMPLATES = KITS / "templates"
 
 SOURCE_SUFFIXES = {".c", ".h", ".go", ".mod", ".sum", ".rs", ".toml", ".lock", ".java", ".xml", ".js", ".json", ".py",
-                   ".txt", ".md"}  # fmt: skip
+                   ".txt", ".md", ".sh"}  # fmt: skip
 
 SKIPPED_NAMES = {"target", "node_modules", "kit", "adapter.toml"}
 """The files that are not copied from a template: build products, the link to its kit, and adapter.toml."""
@@ -32,10 +32,10 @@ class ProjectLanguage(NamedTuple):
     judge_arguments: str
     build_products: str
     """The .gitignore patterns for the files that a build creates."""
+    coverage: str
+    """The README's recipe for measuring the code coverage of the user's library."""
     ci_setup: str = ""
     """A step of a GitHub workflow that installs the toolchain, unless the runner's default is suitable."""
-    coverage: str = ""
-    """The README's advice on measuring the coverage of the user's library, or "" if the language has no coverage."""
     quick_tests: str = ""
     """The section of the README about tests that run without the judge, if the template has any."""
 
@@ -58,13 +58,22 @@ pytest
 
 """
 
+COVERAGE_SCRIPT = """\
+`coverage.sh` measures it with {}, and passes its arguments to `raftproof judge adapter`.
+The script says what it needs, and marks the places to change with `LIBRARY`.
+
+```sh
+sh coverage.sh --effort 0.1 --verbose
+```"""
+
 LANGUAGES = {
     "go": ProjectLanguage(
         kit="go",
         adapter_file="adapter.go",
         needs="Go 1.27 or later",
         build="go build -cover",
-        coverage="build with `-cover -coverpkg=.,LIBRARY/...`, where `LIBRARY` is your library's import path",
+        coverage="To measure your library, here and in the CI job, build with\n"
+        "`go build -cover -coverpkg=.,LIBRARY/...`, where `LIBRARY` is its import path.",
         judge_arguments="./adapter",
         build_products="/adapter",
         ci_setup="{uses: actions/setup-go@v5, with: {go-version: stable}}",
@@ -74,6 +83,7 @@ LANGUAGES = {
         adapter_file="src/main.rs",
         needs="Rust 1.100 or later, with Cargo",
         build="cargo build",
+        coverage=COVERAGE_SCRIPT.format("llvm-cov"),
         judge_arguments="target/debug/adapter",
         build_products="/target/",
     ),
@@ -82,14 +92,16 @@ LANGUAGES = {
         adapter_file="adapter.c",
         needs="a C23 compiler, such as GCC 16, on a POSIX system",
         build="cc -std=c23 -O2 -o adapter -I kit *.c kit/*.c",
+        coverage=COVERAGE_SCRIPT.format("gcov and gcovr"),
         judge_arguments="./adapter",
-        build_products="/adapter",
+        build_products="/adapter\n/coverage-data/",
     ),
     "java": ProjectLanguage(
         kit="java",
         adapter_file="Adapter.java",
         needs="Java 25 and Maven 3.10, or later ones",
         build="mvn -q",
+        coverage=COVERAGE_SCRIPT.format("JaCoCo"),
         judge_arguments='"java -cp target/classes:target/dependency/* Adapter"',
         build_products="/target/",
         ci_setup="{uses: actions/setup-java@v4, with: {distribution: temurin, java-version: 25}}",
@@ -99,8 +111,9 @@ LANGUAGES = {
         adapter_file="adapter.js",
         needs="Node.js 26 or later",
         build="npm install",
+        coverage=COVERAGE_SCRIPT.format("c8"),
         judge_arguments='"node adapter.js"',
-        build_products="/node_modules/",
+        build_products="/node_modules/\n/coverage-data/",
         ci_setup="{uses: actions/setup-node@v4, with: {node-version: 26}}",
     ),
     "python": ProjectLanguage(
@@ -109,7 +122,8 @@ LANGUAGES = {
         needs="an active Python environment in which raftproof is installed, because the adapter imports it",
         build="pip install -r requirements.txt",
         judge_arguments='"python adapter.py" --coverage raft',
-        coverage="replace `raft` in `--coverage raft` with your library's import name",
+        coverage="To measure your library, here and in the CI job, replace `raft` in `--coverage raft` with its\n"
+        "import name.",
         build_products="__pycache__/\n.hypothesis/",
         quick_tests=PYTEST_SECTION,
     ),
@@ -122,10 +136,6 @@ STYLES = {"steps": tuple(LANGUAGES), "event-loop": ("python", "javascript", "jav
 COPIED_KIT = f"""\
 `kit/` is a copy of the kit from raftproof {__version__}, so do not edit it. After you upgrade raftproof, write a new
 project into a temporary directory, and replace `kit/` with the new copy."""
-
-COVERAGE_STEP = """
-   The report lists the library's functions and branches that never ran. To keep that list, here and in the CI job,
-   {}."""
 
 IMPORTED_KIT = f"The kit is the package `raftproof.kit`. This project was written for raftproof {__version__}."
 
@@ -150,7 +160,6 @@ def render_project(name: str, style: str = "steps") -> dict[Path, str]:
         "version": __version__,
         "judge": language.judge,
         "kit": COPIED_KIT if language.kit else IMPORTED_KIT,
-        "coverage": COVERAGE_STEP.format(language.coverage) if language.coverage else "",
         "ci_setup": f"\n      - {language.ci_setup}" if language.ci_setup else "",
     }
     for path in (Path("README.md"), Path(".github/workflows/raftproof.yml")):

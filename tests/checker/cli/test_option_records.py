@@ -55,11 +55,11 @@ SEARCH = "effort seed fail_fast max_seconds workers"
 @pytest.mark.parametrize(
     ("record", "function", "expected"),
     [
-        (adapter.AdapterOptions, adapter.replay_schedule, "baseline allow timeout shrink"),
+        (adapter.AdapterOptions, adapter.replay_schedule, "rules baseline allow timeout shrink"),
         (
             adapter.AdapterOptions,
             adapter.judge_adapter,
-            f"{SEARCH} servers only network baseline allow coverage timeout ray",
+            f"{SEARCH} rules servers only network baseline allow coverage lcov timeout ray",
         ),
         (threads.ThreadsOptions, threads.judge_program, f"{SEARCH} runs servers without"),
         (threads.LabOptions, threads.run_course_tests, f"{SEARCH} runs"),

@@ -106,7 +106,7 @@ def test_the_ci_job_builds_and_accepts_a_project(language: str, style: str, tmp_
     script = f"{commands['Build']} && {commands['Quick run']} --only scripts --workers 1"
     report = subprocess.check_output(script, shell=True, cwd=tmp_path, env=environment, text=True)
     assert (tmp_path / "found/report.html").exists()
-    assert ("not measured" not in report) == bool(LANGUAGES[language].coverage)
+    assert ("not measured" not in report) != (tmp_path / "coverage.sh").exists()
 
 
 @pytest.mark.slow

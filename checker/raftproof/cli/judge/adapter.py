@@ -26,7 +26,7 @@ from raftproof.judging.api.adapter import AdapterJudgement, Judged, judge_adapte
 from raftproof.judging.report.adapters import adapter_report
 from raftproof.judging.report.duties_section import promises_text
 
-CONFLICTS = {"replay": ["effort", "only", "servers", "seed", "network", "coverage"]}
+CONFLICTS = {"replay": ["effort", "only", "servers", "seed", "network", "coverage", "lcov"]}
 
 
 @dataclass(frozen=True)
@@ -84,6 +84,11 @@ class AdapterOptions(OptionsRecord):
         "PACKAGE",
         "Report which code in this Python package never ran (repeatable). For a Go library, build the adapter with `go "
         "build -cover` instead.",
+    )
+    lcov: str | None = o.OUTPUT.option(
+        "COMMAND",
+        "Report which code of a library in another language never ran. After the suite, this shell command must print "
+        "the coverage as LCOV; see coverage.sh in a new adapter project.",
     )
     max_seconds: float | None = o.MAX_SECONDS
     timeout: float = o.LIMITS.option(

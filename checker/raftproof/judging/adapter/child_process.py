@@ -88,8 +88,9 @@ class AdapterProcess:
         self._next_memory_check = 0.0
         pipe = subprocess.PIPE
         program = self._words[0]
+        self._recorded = self.recording.prepare_process() if self.recording else None
         # With Python's random hashes, a library would iterate over a set of peers in another order in each process.
-        environment = {"PYTHONHASHSEED": "0", **(self.recording.prepare_process() if self.recording else os.environ)}
+        environment = {"PYTHONHASHSEED": "0", **(self._recorded.environment if self._recorded else os.environ)}
         try:  # in its own session, so that its children can be killed too
             process = subprocess.Popen(
                 self._words, stdin=pipe, stdout=pipe, stderr=pipe, env=environment, start_new_session=True
@@ -238,10 +239,10 @@ class AdapterProcess:
         """
         if self._has_failed:
             kill(self._process)
-        elif self.recording and self.recording.is_active:
+        elif self._recorded and self.recording and self.recording.is_active:
             with suppress(OSError, subprocess.TimeoutExpired):
                 self._stdin.close()
-                self._process.wait(RECORDING_TIMEOUT_S)
+                self._recorded.note_exit(self._process.wait(RECORDING_TIMEOUT_S))
             kill(self._process)
 
     def close(self) -> None:

@@ -1,5 +1,6 @@
 """The public entry points of the adapter judge: `judge_adapter`, `replay_schedule` and `write_baseline`."""
 
+import os
 import time
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
@@ -76,6 +77,7 @@ def judge_adapter(
     baseline: str | Path | None = None,
     allow: Collection[str] = (),
     coverage: Collection[str] = (),
+    lcov: str | None = None,
     earlier: str | Path | None = None,
     corpus: SavedCorpus | None = None,
     checkpoint: Callable[[SavedCorpus], None] | None = None,
@@ -112,6 +114,8 @@ def judge_adapter(
             docs/reference/guards.md lists the names, and explains how to accept a whole group.
         coverage: The library packages whose code coverage should be reported. For a Python adapter, coverage is
             measured only if you pass this argument. A Go adapter must be built with `-cover` to measure coverage.
+        lcov: A shell command that prints the library's code coverage as LCOV, for other languages than Python and Go.
+            It runs after all adapter processes have ended. See `coverage.sh` in a new adapter project.
         earlier: A folder that `raftproof judge adapter --save` has written. Its findings are replayed first.
         corpus: The `corpus` of an earlier judgement. The random runs then continue from the rare states that it has
             reached, and differ from that judgement's runs even with the same seed.
@@ -154,7 +158,7 @@ def judge_adapter(
     saved = read_earlier_findings(Path(earlier)) if earlier else {}
     if not is_command(command) and workers is None and ray is None:
         workers = 1  # a debugger, a coverage tool or a mock would not see the servers in other processes
-    with recording_coverage(coverage, is_command(command) and ray is None) as recording:
+    with recording_coverage(coverage, lcov, is_command(command) and ray is None) as recording:
         with running(command, timeout, recording) as adapter, tasks_on(workers, ray) as tasks:
             if not is_command(command) and workers != 1:
                 require_importable(adapter)
@@ -171,7 +175,7 @@ def judge_adapter(
                 capabilities, setup, servers, effort, methods, reviewed, limits, corpus, checkpoint, saved, contract
             )
             suite = run_suite(adapter, plan, tasks, progress)
-        measured = code_coverage_of(suite, recording, adapter.name) if suite.parts or coverage else None
+        measured = code_coverage_of(suite, recording, adapter.name) if suite.parts or coverage or lcov else None
     data = judgement_of(suite, adapter.name, time.monotonic() - started)
     return AdapterJudgement.of(replace(data, code_coverage=measured))
 
@@ -187,13 +191,21 @@ def adapter_and_contract(judged: Judged, rules: type[Raft] | Description | None)
 
 
 @contextmanager
-def recording_coverage(packages: Collection[str], is_possible: bool) -> Iterator[CoverageRecording | None]:
-    if packages and not is_possible:
-        raise UsageError(f"cannot use --coverage: {NEEDS_LOCAL_PROCESS}")
+def recording_coverage(
+    packages: Collection[str], lcov: str | None, is_possible: bool
+) -> Iterator[CoverageRecording | None]:
+    if (packages or lcov) and not is_possible:
+        raise UsageError(f"cannot use {'--lcov' if lcov else '--coverage'}: {NEEDS_LOCAL_PROCESS}")
+    if packages and lcov:
+        raise UsageError("cannot use --coverage with --lcov: let the command of --lcov select the library's files")
+    if lcov is not None and not lcov.strip():
+        raise UsageError(f"invalid --lcov {lcov!r}: expected a shell command that prints LCOV")
+    if lcov and os.path.isfile(lcov) and not os.access(lcov, os.X_OK):
+        raise UsageError(f"invalid --lcov {lcov!r}: expected a shell command that prints LCOV, not a file")
     if not all(packages):
         raise UsageError(f"invalid --coverage {packages!r}: expected a list of package names")
     with TemporaryDirectory(prefix="raftproof-coverage-", ignore_cleanup_errors=True) as directory:
-        yield CoverageRecording(Path(directory), tuple(packages)) if is_possible else None
+        yield CoverageRecording(Path(directory), tuple(packages), lcov) if is_possible else None
 
 
 def code_coverage_of(suite: FinishedSuite, recording: CoverageRecording | None, command: str) -> CodeCoverage:

@@ -35,6 +35,40 @@ static int request_fd, response_fd, stderr_fd;
 static int captured_fd; // a temporary file with the worker's stderr during the present request
 static long first_memory_kib;
 
+#ifdef KIT_GCOV
+// A program that is built with --coverage writes its counters only in `exit`, but a worker often ends otherwise.
+#ifdef __cplusplus
+extern "C"
+#endif
+void __gcov_dump(void);
+
+static void save_coverage(void) { __gcov_dump(); }
+
+static void save_coverage_and_crash(int number) {
+    alarm(10); // ends the worker if the crash has left a lock that writing needs
+    save_coverage();
+    raise(number);
+}
+
+static void save_coverage_at_crashes(void) {
+    static char memory[256 << 10]; // the handler also runs after a stack overflow
+    stack_t stack;
+    memset(&stack, 0, sizeof stack);
+    stack.ss_sp = memory;
+    stack.ss_size = sizeof memory;
+    sigaltstack(&stack, NULL);
+    struct sigaction action;
+    memset(&action, 0, sizeof action);
+    action.sa_handler = save_coverage_and_crash;
+    action.sa_flags = (int)(SA_ONSTACK | SA_RESETHAND | SA_NODEFER);
+    const int crashes[] = {SIGABRT, SIGSEGV, SIGBUS, SIGFPE, SIGILL};
+    for (size_t i = 0; i < sizeof crashes / sizeof *crashes; i++) sigaction(crashes[i], &action, NULL);
+}
+#else
+static void save_coverage(void) {}
+static void save_coverage_at_crashes(void) {}
+#endif
+
 static void die(const char *action) {
     fprintf(stderr, "kit: cannot %s: %s\n", action, strerror(errno));
     _exit(2);
@@ -68,6 +102,7 @@ void kit_fail(const char *format, ...) {
     va_start(arguments, format);
     vsnprintf(progress->failure, sizeof progress->failure, format, arguments);
     va_end(arguments);
+    save_coverage();
     _exit(1);
 }
 
@@ -84,6 +119,7 @@ static long memory_kib(void) {
 void kit_replace_worker_if_large(void) {
     if (memory_kib() - first_memory_kib < MAX_WORKER_GROWTH_KIB) return;
     progress->phase = REPLACED;
+    save_coverage();
     _exit(0);
 }
 
@@ -138,6 +174,7 @@ static void work(void (*respond)(const char *request)) {
     struct rlimit no_core_files = {0, 0}; // the judge may make the library fail thousands of times
     setrlimit(RLIMIT_CORE, &no_core_files);
     dup2(captured_fd, STDERR_FILENO);
+    save_coverage_at_crashes();
     first_memory_kib = memory_kib();
     for (const char *request; (request = read_request());) {
         progress->phase = RESPONDING;

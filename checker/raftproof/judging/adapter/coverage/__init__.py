@@ -3,6 +3,8 @@
 Read `inputs` first: it finds the kinds of input that were never sent. The other modules measure code coverage:
 
 - `recording` makes each adapter process record which of its code runs.
-- `measurement` reads those records, with the help of `go` or `python`.
+- `measurement` gets those records as LCOV, from the user's command or from `python`. Only `go` has another format.
+- `lcov` parses LCOV, and `lcov_functions` assigns its lines to functions, with the help of `source_text`.
+- `library_files` leaves out generated code, the kit and the adapter.
 - `uncovered_code` finds the functions and branches that never ran.
 """

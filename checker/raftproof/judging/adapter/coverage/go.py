@@ -1,4 +1,4 @@
-"""Read the coverage data of an adapter that was built with `go build -cover`, through `go tool covdata`."""
+"""Read the coverage data of an adapter that was built with `go build -cover`. Go's tools cannot write LCOV."""
 
 import os
 import re
@@ -12,18 +12,21 @@ from contextlib import suppress
 from pathlib import Path, PurePosixPath
 
 from raftproof.judging.adapter.coverage.recording import GO_COUNTERS, GO_METADATA, CoverageRecording
-from raftproof.judging.adapter.coverage.uncovered_code import CodeBlock, MeasuredFunction, NoCoverageError
+from raftproof.judging.adapter.coverage.source_text import FAILURE, read_source, text_of
+from raftproof.judging.adapter.coverage.uncovered_code import CodeBlock, MeasuredFile, MeasuredFunction, NoCoverageError
 
 BLOCK = re.compile(r"^(.+):(\d+)\.(\d+),(\d+)\.(\d+) (\d+) (\d+)$", re.MULTILINE)
 """Matches a line of a Go coverage profile: the file, the block's range, its number of statements and its hit count."""
 
 FUNCTION = re.compile(r"^(.+):(\d+):\s+\*?(\S+)\s+[\d.]+%$", re.MULTILINE)
-GENERATED = re.compile(r"// Code generated .* DO NOT EDIT\.")
-FAILURE = re.compile(r"[\s{]*(//.*\s+)*[\w.()]*\b(panic|fatal)\w*\(", re.IGNORECASE)
+"""Matches a line of `go tool covdata func`: the file, the line of the function's first block, and its name."""
+
+DECLARATION = re.compile(r"(func|var)\b")
+BEFORE_STATEMENT = re.compile(r"[\s{]*(//.*\s+)*")
 
 
-def read_go_functions(recording: CoverageRecording, command: str) -> list[MeasuredFunction]:
-    """Return the library's functions, each with the blocks that did and did not run. Raises NoCoverageError."""
+def read_go_files(recording: CoverageRecording, command: str) -> list[MeasuredFile]:
+    """Return the measured files, or only those of the packages that the user has named. Raises NoCoverageError."""
     if not recording.files(GO_COUNTERS):
         raise NoCoverageError("the adapter wrote no counters; it must exit by itself when its stdin ends")
     inputs = "-i=" + ",".join(sorted({file.parent.name for file in recording.files(GO_METADATA)}))
@@ -37,13 +40,17 @@ def read_go_functions(recording: CoverageRecording, command: str) -> list[Measur
     blocks: dict[str, list[tuple[int, ...]]] = defaultdict(list)
     for file, *numbers in BLOCK.findall((recording.directory / "profile").read_text(encoding="utf-8")):
         blocks[file].append(tuple(map(int, numbers)))
-    directories = source_directories(command)
-    sources = {file: find_source(file, names[file], directories) for file in names}
-    files = library_files(sources, recording.packages)
+    prefixes = tuple(package.removesuffix("...").rstrip("/") + "/" for package in recording.packages)
+    files = [file for file in names if file.startswith(prefixes or "")]
     if not files:
         wanted = ", ".join(recording.packages) or "the library"
         raise NoCoverageError(f"the adapter measures no package of {wanted}; add its import path to -coverpkg")
-    return [function for file in files for function in functions_in(file, names[file], blocks[file], sources[file])]
+    directories = directories_in_program(command)
+    measured = [measured_file(file, names[file], blocks[file], directories) for file in files]
+    if unknown := {str(PurePosixPath(file.name).parent) for file in measured if not file.source}:
+        directories += package_directories(unknown)
+        return [measured_file(file, names[file], blocks[file], directories) for file in files]
+    return measured
 
 
 def run_covdata(directory: Path, *arguments: str) -> str:
@@ -56,7 +63,7 @@ def run_covdata(directory: Path, *arguments: str) -> str:
     return done.stdout
 
 
-def source_directories(command: str) -> list[Path]:
+def directories_in_program(command: str) -> list[Path]:
     """Return the directories from which the adapter was compiled, so that a report can quote uncovered code.
 
     Go's coverage data names files only by import path. But a Go binary contains the real paths for its stack traces, so
@@ -70,48 +77,53 @@ def source_directories(command: str) -> list[Path]:
     return sorted(directories)
 
 
-def find_source(file: str, names: Mapping[int, str], directories: Iterable[Path]) -> list[str]:
-    """Search `directories` for the source of a measured file, and return its lines, or [] if it is not found.
+def package_directories(packages: Iterable[str]) -> list[Path]:
+    """Ask the module in the working directory for its packages, because -trimpath removes paths from a binary."""
+    command = ["go", "list", "-e", "-f", "{{.Dir}}", "--", *sorted(packages)]
+    listed = subprocess.run(command, env=os.environ | {"GOPROXY": "off"}, capture_output=True)
+    return [Path(os.fsdecode(line)) for line in listed.stdout.splitlines() if line]
 
-    `names` maps line numbers to function names. A file is accepted only if it defines those functions at those lines,
-    which rules out other files of the same name.
+
+def measured_file(
+    file: str, names: Mapping[int, str], blocks: Iterable[tuple[int, ...]], directories: Iterable[Path]
+) -> MeasuredFile:
+    """Find the source of a file in one of the `directories`, and assign the file's blocks to its functions.
+
+    `names` maps the line of each function's first block to the function's name. A source file is accepted only if those
+    lines are in those functions, which rules out other files of the same name.
     """
     for directory in directories:
-        with suppress(OSError, IndexError):
-            lines = (directory / PurePosixPath(file).name).read_text(encoding="utf-8", errors="replace").split("\n")
-            # Go reports the line of the opening brace, which may end a signature of several lines.
-            if all("{" in lines[line - 1] and is_declared(name, lines[:line]) for line, name in names.items()):
-                return lines
-    return []
+        source = read_source(directory / PurePosixPath(file).name)
+        if all(is_in_function(source, line, name) for line, name in names.items()):
+            return MeasuredFile(file, source, list(functions_in(names, blocks, source)), directory)
+    return MeasuredFile(file, [], list(functions_in(names, blocks, [])), None)
 
 
-def is_declared(name: str, lines: Sequence[str]) -> bool:
-    return name.rpartition(".")[2] in next((line for line in reversed(lines) if line.startswith("func ")), "")
+def is_in_function(source: Sequence[str], line: int, name: str) -> bool:
+    declaration = text_of(source, enclosing_declaration(source, line))
+    return line <= len(source) and name.rpartition(".")[2] in re.findall(r"\w+", declaration)
 
 
-def library_files(sources: Mapping[str, Sequence[str]], packages: Sequence[str]) -> list[str]:
-    """Select the files whose coverage is reported: those of the Raft library, without generated code.
-
-    If the user named `packages`, their files are selected. Otherwise, we omit the adapter's code, which is in the
-    packages `kit` and `main`. If that leaves nothing, the library may be part of `main`, so `main` is selected.
-    """
-    files = [file for file, lines in sources.items() if not any(map(GENERATED.match, lines))]
-    if packages:
-        prefixes = tuple(package.removesuffix("...").rstrip("/") + "/" for package in packages)
-        return [file for file in files if file.startswith(prefixes)]
-    files = [file for file in files if "package kit" not in sources[file]]
-    return [file for file in files if "package main" not in sources[file]] or files
+def enclosing_declaration(source: Sequence[str], line: int) -> int:
+    """Return the line that starts the top-level function or variable around `line`, or `line` without a source."""
+    earlier = range(min(line, len(source)), 0, -1)
+    return next((number for number in earlier if DECLARATION.match(source[number - 1])), line)
 
 
 def functions_in(
-    file: str, names: Mapping[int, str], blocks: Iterable[tuple[int, ...]], source: Sequence[str]
+    names: Mapping[int, str], blocks: Iterable[tuple[int, ...]], source: Sequence[str]
 ) -> Iterator[MeasuredFunction]:
     starts = sorted(names)
     by_start: dict[int, list[CodeBlock]] = defaultdict(list)
-    for line, column, end_line, _, statements, count in sorted(blocks):
+    for line, column, end_line, end_column, statements, count in sorted(blocks):
         position = bisect_right(starts, line) - 1
         # Function literals in package variables have blocks, too, but belong to no function.
-        if position >= 0 and not any(text.startswith("var ") for text in source[starts[position] : line]):
-            only_fails = bool(FAILURE.match("\n".join(source[line - 1 : end_line])[column - 1 :]))
-            by_start[starts[position]].append(CodeBlock(line, end_line, statements, count > 0, only_fails))
-    return (MeasuredFunction(file, names[start], start, own, source) for start, own in by_start.items())
+        if position >= 0 and not text_of(source, enclosing_declaration(source, line)).startswith("var"):
+            text = BEFORE_STATEMENT.sub("", "\n".join(source[line - 1 : end_line])[column - 1 :], count=1)
+            last_line = max(line, end_line - 1) if end_column == 1 else end_line  # the end is exclusive
+            by_start[starts[position]].append(
+                CodeBlock(line, last_line, statements, count > 0, bool(FAILURE.match(text)))
+            )
+    for start, own in by_start.items():
+        has_run = any(block.has_run for block in own)
+        yield MeasuredFunction(names[start], enclosing_declaration(source, start), has_run, own)

@@ -13,9 +13,31 @@
       <artifactId>gson</artifactId>
       <version>2.15.0</version>
     </dependency>
+    <!-- Only coverage.sh and Lcov.java need JaCoCo. -->
+    <dependency>
+      <groupId>org.jacoco</groupId>
+      <artifactId>org.jacoco.core</artifactId>
+      <version>0.8.16</version>
+    </dependency>
+    <dependency>
+      <groupId>org.jacoco</groupId>
+      <artifactId>org.jacoco.agent</artifactId>
+      <version>0.8.16</version>
+      <classifier>runtime</classifier>
+    </dependency>
   </dependencies>
   <build>
     <sourceDirectory>.</sourceDirectory>
     <defaultGoal>compile dependency:copy-dependencies</defaultGoal>
+    <plugins>
+      <plugin>
+        <artifactId>maven-compiler-plugin</artifactId>
+        <configuration>
+          <excludes>
+            <exclude>target/**</exclude> <!-- coverage.sh may unpack the library's sources there -->
+          </excludes>
+        </configuration>
+      </plugin>
+    </plugins>
   </build>
 </project>

@@ -1,5 +1,6 @@
 """The report lists the library's functions and branches that never ran, or says why it cannot."""
 
+import shlex
 import shutil
 import subprocess
 import sys
@@ -8,16 +9,18 @@ from pathlib import Path
 import pytest
 
 from raftproof.common.errors import UsageError
+from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.coverage.measurement import measure_coverage
 from raftproof.judging.adapter.coverage.recording import CoverageRecording
-from raftproof.judging.adapter.coverage.uncovered_code import CodeCoverage
+from raftproof.judging.adapter.coverage.uncovered_code import CodeCoverage, CodeGap
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.report.adapters import adapter_report
-from raftproof.judging.report.coverage_sections import unseen_code_section
+from raftproof.judging.report.coverage_sections import unseen_code_section, unseen_code_summary
 from raftproof.judging.report.html_page import listing_html, report_page
 from raftproof.judging.report.json_and_junit import report_document
 from raftproof.judging.report.text import report_text
 from tests.checker.judging.adapter.adapters import COMMAND, by_scripts, sampled
+from tests.checker.judging.adapter.coverage.samples import RECORDING, SAMPLES
 from tests.support.toolchains import missing
 
 PYTHON_LIBRARY = """\
@@ -64,7 +67,7 @@ def measure(directory: Path, commands: list[list[str]], *packages: str) -> CodeC
     shutil.rmtree(recording.directory, ignore_errors=True)
     recording.directory.mkdir()
     for command in commands:
-        subprocess.run(command, cwd=directory, env=recording.prepare_process(), capture_output=True, check=True)
+        subprocess.run(command, cwd=directory, env=recording.prepare_process().environment, check=True)
     return measure_coverage(recording, commands[0][0])
 
 
@@ -81,21 +84,22 @@ def gaps_of(coverage: CodeCoverage) -> list[tuple[str, str, int]]:
 def test_python_gaps_are_classified_and_shown_with_their_condition(tmp_path):
     coverage = measure_python(tmp_path, "tiny.step(1)")
     assert gaps_of(coverage) == [
+        ("function", "unused", 11),
         ("assertion", "step", 3),
         ("branch", "step", 5),
         ("condition", "step", 7),
-        ("function", "unused", 11),
     ]
     section = unseen_code_section(coverage)
-    assert section.facts[1] == ("tiny.py", "branches in step (5, 7); never called: unused")
+    assert section.facts[:2] == [("1 line", "unused (tiny.py:11)"), ("branches", "tiny.py: step (5, 7)")]
+    assert unseen_code_summary(coverage).endswith("ran: unused; in total, 1 of 2 functions and 4 of 9 lines.")
     assert "<span>    4  if 5 &lt; term:</span><mark>    5      term -= 1</mark>" in listing_html(section.listings[0])
 
 
 @pytest.mark.slow
 def test_all_processes_count_and_lost_data_is_reported(tmp_path):
     coverage = measure_python(tmp_path, "tiny.step(0)", "tiny.step(9)", "tiny.unused(); os._exit(0)")
-    assert [gap.kind for gap in coverage.gaps] == ["assertion", "function"]
-    assert unseen_code_section(coverage).facts[-1].text.startswith("1 adapter process ended without writing data")
+    assert [gap.kind for gap in coverage.gaps] == ["function", "assertion"]
+    assert unseen_code_section(coverage).facts[-1].text.startswith("1 adapter process ended before writing data")
 
 
 def test_a_misspelled_package_is_named(tmp_path):
@@ -105,12 +109,52 @@ def test_a_misspelled_package_is_named(tmp_path):
 @pytest.mark.slow
 def test_an_unmeasured_report_says_how_to_measure():
     text = " ".join(report_text(adapter_report(by_scripts(COMMAND, 4))).split())
-    assert all(words in text for words in ("not measured", "go build -cover", "--coverage PACKAGE"))
+    section = text.partition("Library code that never ran: not measured")[2]
+    assert all(
+        words in section for words in ("go build -cover", "--coverage PACKAGE", "gcovr", "llvm-cov", "JaCoCo", "c8")
+    )
 
 
-def test_an_adapter_in_this_process_cannot_be_measured():
-    with pytest.raises(UsageError, match="cannot use --coverage: the adapter must be a command"):
-        sampled(ReferenceAdapter(), coverage=["raftimpl.core"])
+@pytest.mark.parametrize(
+    ("adapter", "options", "problem"),
+    [
+        (ReferenceAdapter(), {"coverage": ["raftimpl.core"]}, "cannot use --coverage: the adapter must be a command"),
+        (ReferenceAdapter(), {"lcov": "true"}, "cannot use --lcov: the adapter must be a command"),
+        (COMMAND, {"lcov": "true", "coverage": ["raft"]}, "cannot use --coverage with --lcov"),
+        (COMMAND, {"lcov": " "}, "expected a shell command"),
+        (COMMAND, {"lcov": str(SAMPLES / "c" / RECORDING)}, "not a file"),
+    ],
+)
+def test_an_impossible_measurement_is_refused(adapter, options, problem):
+    with pytest.raises(UsageError, match=problem):
+        sampled(adapter, **options)
+
+
+@pytest.mark.parametrize(
+    ("command", "reason"),
+    [
+        ("echo no data >&2; exit 3", "the command of --lcov ended with exit code 3: no data"),
+        ("echo no data >&2 | cat", "the command of --lcov printed no source file as LCOV: no data"),
+        ("echo SF:a.c", "invalid LCOV: expected end_of_record after the last file"),
+    ],
+)
+def test_a_failed_lcov_command_is_explained(command, reason, tmp_path):
+    assert measure_coverage(CoverageRecording(tmp_path, lcov_command=command), "adapter").not_measured == reason
+
+
+def test_lcov_is_incomplete_if_an_adapter_was_killed(tmp_path):
+    recording = CoverageRecording(tmp_path, lcov_command=f"cat {shlex.quote(str(SAMPLES / 'c' / RECORDING))}")
+    for command, lost in [("cat", 0), ("sh -c 'cat; kill -9 $$'", 1)]:
+        AdapterProcess(command, recording=recording).close()
+        assert measure_coverage(recording, command).lost_processes == lost
+
+
+def test_a_long_list_of_functions_is_complete_in_html():
+    gaps = tuple(CodeGap("function", "a.c", f"f{line}", line, line, 1, {}) for line in range(1, 13))
+    section = unseen_code_section(CodeCoverage(functions=12, gaps=gaps, without_source=("a.c",)))
+    assert section.facts[10] == ("and", "2 more functions")
+    assert section.facts[-1].text.startswith("found no source of a.c")
+    assert "f12 (a.c:12)" in listing_html(section.listings[0])
 
 
 @pytest.mark.slow
@@ -136,11 +180,13 @@ def test_go_gaps_are_those_of_the_library(tmp_path, monkeypatch):
     command = [[str(tmp_path / "adapter")]]
     monkeypatch.setenv("GOCOVERDIR", str(tmp_path / "kept"))
     coverage = measure(tmp_path, command)
-    assert [gap[:2] for gap in gaps_of(coverage)] == [("assertion", "Step"), ("branch", "Step"), ("function", "Unused")]
-    assert (coverage.root, coverage.gaps[1].excerpt[8]) == ("example.org/lib", "\tif term > 5 {")
+    assert [gap[:2] for gap in gaps_of(coverage)] == [("function", "Unused"), ("assertion", "Step"), ("branch", "Step")]
+    assert (coverage.root, coverage.gaps[2].excerpt[8]) == ("example.org/lib", "\tif term > 5 {")
     assert list(tmp_path.glob("kept/covcounters.*"))
     of_main = measure(tmp_path, command, "adapter")
     assert (gaps_of(of_main), of_main.is_only_main, coverage.is_only_main) == ([("function", "spare", 4)], True, False)
     assert "-coverpkg" in measure(tmp_path, command, "example.org/other").not_measured
+    monkeypatch.chdir(tmp_path)  # without the binary's paths, as after -trimpath, the module says where its sources are
+    assert measure(tmp_path, [["sh", "-c", "./adapter"]]) == coverage
     monkeypatch.setenv("PATH", "")
     assert "needs `go`" in measure(tmp_path, command).not_measured

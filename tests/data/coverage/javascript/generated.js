@@ -1,0 +1,4 @@
+// GENERATED CODE -- DO NOT EDIT!
+exports.encode = function () {
+  return 1;
+};
