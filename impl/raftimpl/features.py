@@ -62,20 +62,27 @@ def omitted_by(rules: type[Raft]) -> frozenset[Feature]:
     names = getattr(rules, "omits", ())
     if isinstance(names, str) or not isinstance(names, Collection) or any(name not in Feature for name in names):
         expected = ", ".join(repr(feature.value) for feature in Feature)
-        raise TypeError(f"`omits` is {names!r}: expected a tuple with some of {expected}")
+        raise TypeError(
+            f'`omits` is {names!r} in {rules.__name__}: expected a tuple, such as ("reads",), with some of {expected}'
+        )
     return frozenset(map(Feature, names))
 
 
 class Refusals(Raft):
-    """The rules that refuse the features. `Design` copies those that a subclass needs."""
+    """The rules that refuse the features. `Design` copies those that a subclass needs.
+
+    Each rule reads `omits`, because a subclass that serves the feature again still inherits the rule.
+    """
 
     omits: Collection[str] = ()
 
     def handle_read_request(self, state: ServerState, origin: int, request: ReadRequest | ReadIndexRequest) -> Step:
+        if "reads" not in self.omits:
+            return Raft.handle_read_request(self, state, origin, request)
         return Step(state, (RefuseNoLeader(),) if isinstance(request, ReadRequest) else ())
 
     def handle_compact(self, state: ServerState, request: Compact) -> Step:
-        return Step(state)
+        return Step(state) if "snapshots" in self.omits else Raft.handle_compact(self, state, request)
 
     def configuration_after(self, state: ServerState, change: Change | JointChange | None) -> Configuration | None:
         if "membership changes" in self.omits or (isinstance(change, JointChange) and "joint consensus" in self.omits):
@@ -85,26 +92,24 @@ class Refusals(Raft):
         return Raft.configuration_after(self, state, change)
 
     def handle_transfer_leadership(self, state: ServerState, request: TransferLeadership) -> Step:
-        return Step(state)
+        is_omitted = "leadership transfers" in self.omits
+        return Step(state) if is_omitted else Raft.handle_transfer_leadership(self, state, request)
 
     def to_leader(self, state: ServerState, request: ClientMessage) -> Step:
-        return Step(state, (RefuseNoLeader(),))
+        return Step(state, (RefuseNoLeader(),)) if "forwarding" in self.omits else Raft.to_leader(self, state, request)
 
     def campaign(self, state: ServerState) -> Step:
-        return self.start_election(state)
+        return self.start_election(state) if "PreVote" in self.omits else Raft.campaign(self, state)
 
     def handle_check_quorum(self, state: ServerState) -> Step:
-        return Step(state)
+        return Step(state) if "CheckQuorum" in self.omits else Raft.handle_check_quorum(self, state)
 
     def may_write_last(self, disk: DurableState, state: ServerState) -> bool:
-        return False
+        return "postponed writes" not in self.omits and Raft.may_write_last(self, disk, state)
 
 
 def install_refusals(rules: type[Raft]) -> None:
-    """Replace Raft's rules for the features that a class omits, and restore those that it serves unlike its base."""
-    needed = {REFUSING_RULES[feature] for feature in omitted_by(rules)}
-    for name in REFUSING_RULES.values():
-        inherited, standard, refusing = (getattr(cls, name) for cls in (rules, Raft, Refusals))
-        wanted = refusing if name in needed else standard
-        if inherited in (standard, refusing) and inherited is not wanted:
-            setattr(rules, name, wanted)
+    """Replace Raft's rules for the features that a class omits."""
+    for name in {REFUSING_RULES[feature] for feature in omitted_by(rules)}:
+        if getattr(rules, name) is getattr(Raft, name):
+            setattr(rules, name, getattr(Refusals, name))

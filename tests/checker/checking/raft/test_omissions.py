@@ -38,12 +38,20 @@ def test_a_design_refuses_what_it_omits_whereas_a_plain_subclass_must_do_so_itse
 def test_a_subclass_may_serve_a_feature_again() -> None:
     assert describe(omitting("snapshots", base=omitting("reads", "snapshots"))).unserved_features == {"snapshots"}
 
+    class Reads(omitting("reads")):
+        omits = ()
+
+        def handle_read_request(self, state, origin, request):
+            return super().handle_read_request(state, origin, request)
+
+    assert describe(Reads).unserved_features == set()
+
 
 @pytest.mark.parametrize("omits", ["reads", ("read",), 3])
 def test_an_invalid_declaration_names_the_features(omits: object) -> None:
-    with pytest.raises(TypeError, match="expected a tuple with some of 'reads', 'snapshots'"):
+    with pytest.raises(TypeError, match="in Mine: expected a tuple, .* with some of 'reads', 'snapshots'"):
         type("Mine", (Design,), {"omits": omits})
-    with pytest.raises(UsageError, match="expected a tuple with some of 'reads', 'snapshots'"):
+    with pytest.raises(UsageError, match="in Mine: expected a tuple, .* with some of 'reads', 'snapshots'"):
         check_raft(**SMALL, rules=type("Mine", (Raft,), {"omits": omits}))
 
 
