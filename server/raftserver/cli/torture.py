@@ -141,7 +141,7 @@ def collect_runs(plan: TorturePlan, runs: Iterable[TortureRun]) -> TortureSeries
             for run in runs:
                 finished.append(run)
                 status.announce(run_summary(run))
-                status.show(f"running seed {run.seed + 1}")
+                status.show(f"finished seed {run.seed}")
         except KeyboardInterrupt:
             is_interrupted = True
     return TortureSeries(plan, finished, time.monotonic() - started, is_interrupted)

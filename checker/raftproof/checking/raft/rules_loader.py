@@ -76,7 +76,7 @@ def design_from_options(mutant: str | None, rules: str | None) -> Description:
     if rules is not None:
         own = describe(import_rules(rules))
         require_supported(Tool.CHECK, own)
-        if own.changes_nothing:
+        if own.changes_nothing and not own.waivers:
             print(f"raftproof: warning: {rules} overrides no method of Raft", file=sys.stderr)
         for warning in own.warnings:
             print(f"raftproof: warning: {warning}", file=sys.stderr)

@@ -37,7 +37,7 @@ OUTPUT_TEXTS: dict[type, tuple[str, str]] = {
     core.Apply: ("applies entry {0.index}", "does not apply entry {0.index}"),
     core.Restore: ("restores the snapshot", "does not restore the snapshot"),
     core.ReadReady: ("answers read {0.request_id}", "does not answer read {0.request_id}"),
-    core.RefuseNoLeader: ("refuses because it knows no leader", "does not refuse"),
+    core.RefuseNoLeader: ("refuses the request", "does not refuse"),
 }
 """For each type of output, the phrase for a server that produces it, and the phrase for one that does not."""
 
