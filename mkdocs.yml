@@ -60,6 +60,7 @@ nav:
       - Prove Raft, or a quorum rule: tutorials/prove.md
       - How many servers, and where?: guides/placement.md
       - The specification of Raft: reference/specification.md
+      - Extend the specification: reference/extensions.md
   - Judge:
       - Judge a store or another Raft: tutorials/judge.md
       - Histories: reference/histories.md

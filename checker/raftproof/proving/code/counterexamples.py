@@ -19,7 +19,7 @@ from raftimpl.features import Refusals
 from raftproof.common.verdict import Verdict
 from raftproof.proving.code import lemmas
 from raftproof.proving.code.assumptions import OPTIONS, RECEIVED, SENDER, made_with
-from raftproof.proving.code.custom_classes import core_class
+from raftproof.proving.code.custom_classes import core_class, is_own_message
 from raftproof.proving.code.custom_fields import core_part
 from raftproof.proving.code.matching_actions import NEW_CONFIGURATION
 from raftproof.proving.code.refinement_relation import IS_NO_OP, has_role, term_in
@@ -155,6 +155,8 @@ def custom_causes(seen: SymbolicStep, goals: list[Goal], broken: Goal, replay: S
     fields = seen.custom_fields.influencing(
         goal.formula for goal in goals if goal is broken or goal.kind == "exception"
     )
+    if not fields and isinstance(replay.given, core.Receive) and is_own_message(type(replay.given.message)):
+        return (f"the message {type(replay.given.message).__name__}",)
     lacks_field = replay.error_type in (AttributeError, TypeError)
     classes = [cls for cls in seen.custom_fields.choices if lacks_field or core_class(cls) is not cls]
     return tuple(fields or (f"the class {cls.__name__}" for cls in classes))

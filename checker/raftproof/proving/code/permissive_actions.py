@@ -4,6 +4,7 @@ from functools import partial
 
 from raftimpl.core import types as core
 from raftproof.proving.code.assumptions import SENDER
+from raftproof.proving.code.custom_classes import is_own_message
 from raftproof.proving.code.design_actions import DesignActions, term_before_campaign
 from raftproof.proving.code.knowledge import Commit, Knowledge
 from raftproof.proving.code.refinement_relation import by_server
@@ -65,11 +66,15 @@ class PermissiveActions(DesignActions):
         self.taken.append(action.name)
 
     def _know_acknowledged(self) -> None:
-        spec = self._spec
-        if self._is_received and self._after.role is core.Role.LEADER:
-            index = by_server(self._after.match_index, SENDER)
-            if path.fork(all_of(length(self._after.match_index) > SENDER, index > spec.match_index(spec.n, SENDER))):
-                self._take_now(KNOW_ACKNOWLEDGED, p=SENDER, i=index)
+        spec, after = self._spec, self._after
+        if after.role is core.Role.LEADER:
+            index = by_server(after.match_index, SENDER)
+            counts = self._is_received and length(after.match_index) > SENDER
+        else:  # a leader that is being removed steps down as it commits, and forgets its match indexes
+            index = spec.acknowledged(SENDER, spec.term)
+            counts = is_own_message(self._input.cls) and all_of(spec.leader(spec.n), self._rises)
+        if path.fork(all_of(counts, index > spec.match_index(spec.n, SENDER))):
+            self._take_now(KNOW_ACKNOWLEDGED, p=SENDER, i=index)
 
     def _know_committed(self, is_last_chance: bool) -> None:
         """Raise the commit index to an entry that is known to be committed, or else that a quorum stores."""

@@ -464,7 +464,9 @@ class Attempt:
         self.examples += bool(agrees)
         if agrees is False:
             self.inconclusive_reasons.append("a bug in the prover: CPython computes a different result on one path")
-        elif agrees is None and not path.proves(False):  # a fork may have entered an impossible path
+        elif agrees is None and not (path.last_resort or path.proves)(
+            False
+        ):  # a fork may have entered an impossible path
             self.inconclusive_reasons.append("a path is proved, but has no small example to compare with CPython")
 
 

@@ -240,3 +240,39 @@ class OwnTerms(Raft):
     def start_election(self, state, is_transfer=False):
         before_own = (state.current_term // 10_000 + 1) * 10_000 + state.id
         return super().start_election(replace(state, current_term=before_own), is_transfer)
+
+
+class Ballot(Value, frozen=True):
+    term: int
+
+
+class Stored(Value, frozen=True):
+    term: int
+    index: int
+
+
+class OwnAnswers(Design):
+    """Repeats each granted vote and each acknowledgement in a message of its own, which counts like the original."""
+
+    messages = (Ballot, Stored)
+
+    def handle_request_vote(self, state, candidate, request):
+        voter, outputs = super().handle_request_vote(state, candidate, request)
+        is_granted = request.term == state.current_term and self.has_vote_for(state, candidate)
+        if is_granted and self.is_log_up_to_date(request, state.log):
+            return Step(voter, (*outputs, Send(candidate, Ballot(request.term))))
+        return Step(voter, outputs)
+
+    def handle_append_entries(self, state, leader, request):
+        follower, outputs = super().handle_append_entries(state, leader, request)
+        is_current = request.term == state.current_term
+        if is_current and self.log_matches(state.log, request.prev_log_index, request.prev_log_term):
+            stored = Stored(request.term, request.prev_log_index + len(request.entries))
+            return Step(follower, (*outputs, Send(leader, stored)))
+        return Step(follower, outputs)
+
+    def handle_own_message(self, state, sender, message):
+        if isinstance(message, Ballot):
+            return self.handle_vote_response(state, sender, core.RequestVoteResponse(message.term, True))
+        response = core.AppendEntriesResponse(message.term, success=True, index=message.index)
+        return self.handle_append_entries_response(state, sender, response)
