@@ -87,8 +87,13 @@ def first_approach(design: Description) -> Description:
 
 
 def own_messages(design: Description) -> list[type]:
-    """Return the classes of a design's messages that extend none of the core's."""
-    return [cls for cls in design.messages if not issubclass(cls, core.Message)]
+    """Return the classes of a design's messages that extend none of the core's. No other own class may be sent."""
+    return list(filter(is_own_message, design.messages))
+
+
+def is_own_message(cls: type) -> bool:
+    """Return whether the class of an input or a message is a design's own, and extends none of the core's."""
+    return not issubclass(cls, core.Message | core.Input | core.ServerState)
 
 
 def without_features(specification: Specification, features: Collection[Feature]) -> Specification:

@@ -147,7 +147,9 @@ def plan_property(name: str, cold: bool, rules_stage: MakeRulesStage, design: De
     Raises UsageError if the property is about a feature that a design has left out.
     """
     specification = specification_of(design)
-    subject = provable_names(specification)[name]
+    subject = provable_names(specification).get(name)
+    if subject is None:
+        raise UsageError(f"{name} is not part of the permissive specification, which this design needs")
     if subject == "quorum":
         return plan_quorum_property(name)
     if subject == "liveness":

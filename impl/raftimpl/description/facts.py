@@ -152,7 +152,7 @@ class Description:
 
     @property
     def durable_fields(self) -> tuple[str, ...]:
-        return tuple(getattr(self.rules, "durable_fields", ()))
+        return tuple(dict.fromkeys(getattr(self.rules, "durable_fields", ())))
 
     @property
     def messages(self) -> tuple[type, ...]:

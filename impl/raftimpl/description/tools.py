@@ -24,6 +24,11 @@ def own_messages(design: Description) -> Iterator[str]:
         yield f"has its own messages ({', '.join(kind.__name__ for kind in design.messages)})"
 
 
+def messages_that_are_not_only_messages(design: Description) -> Iterator[str]:
+    mixed = (kind for kind in design.messages if issubclass(kind, core.Input | core.ServerState))
+    return (f"has a message that is also an input or a state of the core ({kind.__name__})" for kind in mixed)
+
+
 def durable_fields(design: Description) -> Iterator[str]:
     if design.durable_fields:
         yield f"has its own durable fields ({', '.join(design.durable_fields)})"
@@ -78,7 +83,11 @@ class Tool(Limits, Enum):
         (own_timers, own_members),  # the survivors would wait for their timers, or for servers that do not vote
         "use raftproof check --property recovery",
     )
-    PROVE = ("prove {}", (own_timers, own_changing_members), "use raftproof check --rules")
+    PROVE = (
+        "prove {}",
+        (own_timers, own_changing_members, messages_that_are_not_only_messages),
+        "use raftproof check --rules",
+    )
     JUDGE = ("judge an implementation against {}", (own_members,), "the judge reads the members from the log")
     REFERENCE_ADAPTER = (
         "judge {}",

@@ -204,9 +204,12 @@ def prove(options: ProveOptions) -> int:
 def reporter_for(design: Description, subject: str, quorums: QuorumRules, options: ProveOptions) -> Reporter:
     """Plan the run, and return its reporter. Raises UsageError."""
     rule_options = options.arguments_for("mutant", "rules")
+    with_quorums = quorums.applied_to(design)
+    if design.is_permissive:  # its specification depends on whether the members are fixed
+        design = with_quorums
 
     def rules_stage(about: Subject, theorems: list[str]) -> RulesStage:
-        return RulesStage(about, theorems, quorums.applied_to(design), CodeOptions(options.seed or 0, options.compare))
+        return RulesStage(about, theorems, with_quorums, CodeOptions(options.seed or 0, options.compare))
 
     if subject not in SUBJECTS:
         planned = plan_property(subject, options.cold, rules_stage, design)

@@ -23,7 +23,7 @@ def prove_liveness(
 
     The proof covers every reachable state and every cluster size. It makes two assumptions:
 
-    - The code follows the Raft specification. Use `prove_code` to prove that it does.
+    - The code follows Raft's own specification, not only the permissive one. The `claim` of `prove_code` says which.
     - The network and the timers behave as described in `raftproof.proving.liveness.assumptions`.
 
     The theorems about the features in the class's `omits` are left out. This function is not thread-safe.

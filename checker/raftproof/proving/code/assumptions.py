@@ -10,7 +10,6 @@ from raftimpl.core import types as core
 from raftimpl.core.checks import MAX_INT64
 from raftimpl.core.raft import MAX_SERVERS, Raft
 from raftproof.proving.code import lemmas
-from raftproof.proving.code.custom_classes import is_own_message
 from raftproof.proving.code.custom_options import Construction, CustomOption
 from raftproof.proving.code.refinement_relation import (
     APPENDS,
@@ -39,6 +38,7 @@ from raftproof.proving.code.spec_state import (
     configurations_are_valid,
     is_id,
 )
+from raftproof.proving.designs import is_own_message
 from raftproof.proving.interpreter.conversion import arbitrary, arbitrary_named, field_types, has_type
 from raftproof.proving.interpreter.operators import equal
 from raftproof.proving.interpreter.path import for_all, path

@@ -12,10 +12,10 @@ from raftimpl.core.checks import MAX_INT64
 from raftimpl.core.types import Membership, Role
 from raftimpl.features import Feature
 from raftproof.proving.code.assumptions import OPTIONS, SENDER
-from raftproof.proving.code.custom_classes import is_own_message
 from raftproof.proving.code.outputs import each_item, has_output, sends, sent
 from raftproof.proving.code.refinement_relation import APPENDS, has_role, last_index, record, term_in
 from raftproof.proving.code.spec_state import SpecState, as_set, is_quorum, omits
+from raftproof.proving.designs import is_own_message
 from raftproof.proving.interpreter.operators import equal, is_subset
 from raftproof.proving.interpreter.path import for_all, path
 from raftproof.proving.interpreter.sequences import length, truth

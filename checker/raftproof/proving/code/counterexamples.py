@@ -19,12 +19,13 @@ from raftimpl.features import Refusals
 from raftproof.common.verdict import Verdict
 from raftproof.proving.code import lemmas
 from raftproof.proving.code.assumptions import OPTIONS, RECEIVED, SENDER, made_with
-from raftproof.proving.code.custom_classes import core_class, is_own_message
+from raftproof.proving.code.custom_classes import core_class
 from raftproof.proving.code.custom_fields import core_part
 from raftproof.proving.code.matching_actions import NEW_CONFIGURATION
 from raftproof.proving.code.refinement_relation import IS_NO_OP, has_role, term_in
 from raftproof.proving.code.spec_state import FIRST, READ_OF, SERVER, SpecState, configuration
 from raftproof.proving.code.step_theorem import MEMBERSHIP_QUERIES, SymbolicStep
+from raftproof.proving.designs import is_own_message
 from raftproof.proving.interpreter.concrete_examples import ExampleSearch, PathExample, TooLargeError, small_numbers
 from raftproof.proving.interpreter.conversion import lifted
 from raftproof.proving.interpreter.operators import equal

@@ -32,11 +32,6 @@ def core_class(cls: type) -> type:
     return next((base for base in EXTENSIBLE if issubclass(cls, base)), cls)
 
 
-def is_own_message(cls: type) -> bool:
-    """Return whether the class of an input or a message is a design's own, and extends none of the core's."""
-    return not issubclass(cls, core.Message | core.Input | core.ServerState)
-
-
 def custom_classes(design: Description) -> CustomClasses:
     """Return the possible classes for each role and message, collected from random runs and from names in the code."""
     named = {cls for cls in named_classes(design.rules) if core_class(cls) is not cls}

@@ -12,8 +12,9 @@ from typing import Any
 
 from raftimpl.core import types as core
 from raftimpl.core.checks import MAX_INT64
-from raftproof.proving.code.custom_classes import EXTENSIBLE, CustomClasses, core_class, is_own_message
+from raftproof.proving.code.custom_classes import EXTENSIBLE, CustomClasses, core_class
 from raftproof.proving.code.refinement_relation import has_role
+from raftproof.proving.designs import is_own_message
 from raftproof.proving.interpreter.conversion import arbitrary_named, field_names, field_types, has_type
 from raftproof.proving.interpreter.path import UnsupportedError, path
 from raftproof.proving.interpreter.sequences import exists

@@ -52,13 +52,15 @@ class Claim(NamedTuple):
 
     guess: Guess
     values: dict[str, Value]
+    is_of_state: bool
 
     @property
     def commits(self) -> list[Commit]:
         """The names for the commit that exists if the claim is true. The list is empty if the claim is about none."""
         if self.guess.fact == AT_MOST or not FACTS[self.guess.fact].names_a_commit:
             return []
-        name = ".".join((self.guess.owner, *self.guess.when, self.guess.fact, *self.guess.arguments)).replace(" ", "_")
+        owner = "state" if self.is_of_state else "message"  # a path has at most one of each
+        name = "/".join((owner, *self.guess.when, self.guess.fact, *self.guess.arguments)).replace(" ", "_")
         return [Commit(z3.Int(f"term_of_commit.{name}"), z3.Int(f"index_of_commit.{name}"))]
 
     def numbers(self, name: str) -> list[tuple[Term, Term]]:
@@ -90,7 +92,9 @@ def claims_about(record: RecordValue, guesses: Iterable[Guess], **servers: Term)
         return reduce(Interpreter().attribute, name.split("."), record)
 
     about = (guess for guess in guesses if guess.owner == record.cls.__qualname__)
-    return [Claim(guess, {name: value(name) for name in (*guess.when, *guess.arguments)}) for guess in about]
+    return [
+        Claim(guess, {name: value(name) for name in (*guess.when, *guess.arguments)}, not servers) for guess in about
+    ]
 
 
 class Knowledge:

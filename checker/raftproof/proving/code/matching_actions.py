@@ -11,7 +11,6 @@ import z3
 from raftimpl.core import types as core
 from raftimpl.core.types import Role
 from raftproof.proving.code.assumptions import RECEIVED, SENDER
-from raftproof.proving.code.custom_classes import is_own_message
 from raftproof.proving.code.design_actions import DesignActions
 from raftproof.proving.code.knowledge import Knowledge
 from raftproof.proving.code.outputs import sends, sent
@@ -30,6 +29,7 @@ from raftproof.proving.code.spec_state import (
     has_action,
     is_valid,
 )
+from raftproof.proving.designs import is_own_message
 from raftproof.proving.interpreter.operators import equal
 from raftproof.proving.interpreter.path import choose, path
 from raftproof.proving.interpreter.sequences import backwards, first, length, name_of, truth

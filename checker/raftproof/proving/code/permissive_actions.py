@@ -4,11 +4,11 @@ from functools import partial
 
 from raftimpl.core import types as core
 from raftproof.proving.code.assumptions import SENDER
-from raftproof.proving.code.custom_classes import is_own_message
 from raftproof.proving.code.design_actions import DesignActions, term_before_campaign
 from raftproof.proving.code.knowledge import Commit, Knowledge
 from raftproof.proving.code.refinement_relation import by_server
 from raftproof.proving.code.spec_state import SpecState, has_action, is_id
+from raftproof.proving.designs import is_own_message
 from raftproof.proving.interpreter.path import Effort, path
 from raftproof.proving.interpreter.sequences import length
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, as_z3, if_else, negation

@@ -13,17 +13,18 @@ import z3
 from raftimpl.core import types as core
 from raftimpl.core.types import Role
 from raftimpl.features import Feature
-from raftproof.proving.code.custom_classes import is_own_message
 from raftproof.proving.code.spec_state import (
     ENTRY,
     GREATEST_ID,
     READ_OF,
+    TARGET,
     SpecState,
     configuration,
     has_action,
     is_id,
     omits,
 )
+from raftproof.proving.designs import is_own_message
 from raftproof.proving.interpreter.operators import equal
 from raftproof.proving.interpreter.path import for_all
 from raftproof.proving.interpreter.sequences import exists, length
@@ -136,6 +137,7 @@ def server_conditions(spec: SpecState, state: RecordValue) -> Conditions:
     yield (
         "a server that is not a voter campaigns or leads only until a commit",
         any_of(
+            TARGET.get().is_permissive,  # only liveness needs this
             is_follower,
             spec.is_voter(n, spec.members),
             is_pending,

@@ -263,6 +263,7 @@ class Target:
 
     Attributes:
         omits: The features that the class must refuse. `specification` lacks their actions.
+        is_permissive: Whether `specification` is the permissive one, with which no proof of liveness goes.
         with_history: The specification with the history variables of `lemmas`.
         changed: The names of the actions that a design has added or replaced.
         added_actions: The changed actions that `design_actions` takes, because `matching_actions` has no rule for them.
@@ -277,6 +278,7 @@ class Target:
     ) -> None:
         self.specification = specification = without_features(specification, omits)
         self.omits = omits
+        self.is_permissive = is_permissive
         self.with_history = with_history(specification)
         self.changed = {action.name for action in changed_actions(specification)}
         usual = list(filter(specification.has_action, (*STEP_ACTIONS, *OUTPUT_ACTIONS)))

@@ -28,6 +28,7 @@ from raftimpl.core.flow import count_within
 from raftimpl.core.raft import Raft, persisted
 from raftimpl.core.types import Role
 from raftimpl.description import Description
+from raftimpl.design import Design
 from raftproof.common.argument_checks import signature_of
 from raftproof.proving.code.assumptions import (
     OPTIONS,
@@ -40,7 +41,7 @@ from raftproof.proving.code.assumptions import (
     with_leadership,
 )
 from raftproof.proving.code.contract import SymbolicCall, require_contract
-from raftproof.proving.code.custom_classes import MESSAGES, custom_classes, is_own_message
+from raftproof.proving.code.custom_classes import MESSAGES, custom_classes
 from raftproof.proving.code.custom_fields import CustomFields, core_part, has_negative_number, number_limits
 from raftproof.proving.code.custom_options import CustomOption
 from raftproof.proving.code.guesses import Guesses
@@ -80,7 +81,7 @@ from raftproof.proving.code.spec_state import (
     constant,
     is_id,
 )
-from raftproof.proving.designs import own_messages
+from raftproof.proving.designs import is_own_message, own_messages
 from raftproof.proving.interpreter.calls import Interpreter, Summary
 from raftproof.proving.interpreter.conversion import arbitrary, has_type, lifted, narrowed, natural
 from raftproof.proving.interpreter.operators import as_set, contains, equal
@@ -281,7 +282,9 @@ def require_natural_numbers(seen: SymbolicStep) -> None:
     given = [*seen.custom_fields.values.values(), *(option.value for option in seen.custom_options.values())]
     for name, is_sent, value in seen.custom_fields.sent_numbers:
         is_natural, has_64_bits = (implies(is_sent, limit) for limit in number_limits(value))
-        if seen.design.rules.step is not Raft.step:
+        if seen.design.rules.step not in (Raft.step, Design.step) or seen.design.changes(
+            "is_own_input", "is_own_message"
+        ):
             subject = f"a custom `step`, if a sent {name} may be negative or have more than 63 bits"
             path.require(subject, all_of(is_natural, has_64_bits), "support")
         path.require(f"a sent {name} is not negative", any_of(is_natural, *map(has_negative_number, given)))

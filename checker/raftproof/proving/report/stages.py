@@ -93,7 +93,9 @@ class Reporter:
         """The assumption that links this run to the other proofs."""
         if self.run.design.name and "liveness" in self.subjects and "code" not in self.subjects:
             command = shlex.join(["raftproof", "prove", "code", *self.rule_options])
-            return f"the rules refine the specification (to check this, run `{command}`)"
+            return (
+                f"the rules refine Raft's specification, not just the permissive one (to check this, run `{command}`)"
+            )
         if self.run.extension and self.run.subject == "code":  # this run proves the design's specification, too
             return PREMISES["raft"]
         return PREMISES.get(self.run.subject, CRASH_FAULTS)

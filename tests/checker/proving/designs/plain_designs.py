@@ -13,7 +13,7 @@ class VoteWithCommit(core.RequestVoteResponse, frozen=True):
     commit_term: int = 0
 
 
-class CommitOnVote(Raft):
+class CommitOnVote(Design):
     """As in raft-rs, the answer to a candidate names the voter's last committed entry."""
 
     def handle_request_vote(self, state, candidate, request):

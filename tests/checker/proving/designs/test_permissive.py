@@ -6,19 +6,25 @@ from pathlib import Path
 
 import pytest
 
+from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftimpl.description import Description, describe
+from raftimpl.design import Design
+from raftproof import prove_code
 from raftproof.checking.raft.mutants import mutant_named
 from raftproof.cli.main import main
+from raftproof.common.errors import UsageError
 from raftproof.common.tasks import Tasks
 from raftproof.proving.api.code import prove_quietly
 from raftproof.proving.code.guesses import Guess, Guesses, guesses_about
 from raftproof.proving.code.theorems import CodeOptions, CodeProofData, prove_theorem
 from raftproof.proving.designs import first_approach, may_be_permissive
 from raftproof.proving.liveness.theorems import obstacle
+from raftproof.proving.smtlib import collect_queries
 from raftproof.proving.stages import LeavesRaft, RulesStage
 from tests.checker.proving.designs import extensions
 from tests.checker.proving.designs import plain_designs as plain
+from tests.support.second_solver import QUICK, assert_mostly_confirmed
 from tests.support.sizes import sized
 
 HEARTBEAT = "Own message Heartbeat"
@@ -105,7 +111,7 @@ def test_a_class_that_skips_terms_leaves_raft_but_not_the_permissive_specificati
 
 
 def test_only_a_users_class_without_a_specification_may_be_permissive() -> None:
-    assert may_be_permissive(describe(plain.CommitOnVote))
+    assert may_be_permissive(describe(plain.OwnTerms))
     for rules in (Raft, mutant_named("compare-index-only").variant, extensions.CommittingFollowers):
         assert not may_be_permissive(describe(rules))
     assert [first_approach(describe(rules)).is_permissive for rules in (plain.CommitOnVote, plain.AcceptedTerm)] == [
@@ -172,3 +178,52 @@ def test_the_whole_proof_of_a_design(rules: str, capsys: pytest.CaptureFixture[s
     verdict = " ".join(capsys.readouterr().out.partition("PROVED: all ")[2].split())
     assert "The design is safe" in verdict
     assert verdict.endswith("Its liveness is not proved.")
+
+
+class Farewell(core.CheckQuorum, frozen=True):
+    term: int = 0
+
+
+class SendsAnInput(Design):
+    messages = (Farewell,)
+
+    def handle_check_quorum(self, state):
+        after, outputs = super().handle_check_quorum(state)
+        return core.Step(after, (*outputs, *(core.Send(to, Farewell(state.current_term)) for to in self.peers(state))))
+
+
+@pytest.mark.slow
+def test_a_message_that_no_theorem_receives_cannot_be_sent() -> None:
+    with pytest.raises(UsageError, match=r"also an input or a state of the core \(Farewell\)"):
+        prove_code(SendsAnInput)
+    assert prove_theorem(permissive(SendsAnInput), CodeOptions(), "CheckQuorum").verdict != "proved"
+
+
+class NamesAFieldTwice(plain.CountsChecks):
+    durable_fields = ("checks", "checks")
+
+
+@pytest.mark.slow
+def test_the_prover_and_a_driver_agree_on_the_disk() -> None:
+    assert prove_theorem(permissive(NamesAFieldTwice), CodeOptions(), "CheckQuorum").verdict != "proved"
+
+
+class Lean(plain.EtcdHeartbeats):
+    omits = ("reads", "postponed writes")
+
+
+@pytest.mark.slow
+def test_the_run_proves_the_specification_that_the_code_refines(monkeypatch: pytest.MonkeyPatch) -> None:
+    assert main(["prove", "leaders-know-their-commits", "--rules", f"{__name__}:Lean"]) == 2
+    planned = []
+    monkeypatch.setattr("raftproof.cli.prove.command.run_stages", lambda reporter, *_: planned.append(reporter.run))
+    main(["prove", "code", "--fixed-members", "--rules", f"{__name__}:Lean", "--workers", "1"])
+    assert any("QuorumStores preserves the invariant" in stage.theorems for stage in planned[0].stages)
+
+
+@pytest.mark.slow
+def test_cvc5_confirms_the_queries_about_guesses(tmp_path: Path) -> None:
+    rules, theorem = sized((plain.EtcdHeartbeats, HEARTBEAT), (plain.AcceptedTerm, "AppendEntries"))
+    with collect_queries() as queries:
+        assert proof_of(permissive(rules), theorem).verdict == "proved"
+    assert_mostly_confirmed([file.path for file in queries.write(tmp_path)], QUICK)
