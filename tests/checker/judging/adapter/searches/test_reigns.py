@@ -113,8 +113,8 @@ def test_a_kind_of_move_sends_its_requests_and_nobody_is_a_threat_to_a_correct_r
     requests = set()
     for seed in range(sized(6, 100)):
         rng = Rng(SEED_OFFSET + seed)
-        cluster = AdapterCluster(ReferenceAdapter(), ClusterSetup().resized(3, 2), after_event=require_no_threat)
-        Reigns(ReignRun(cluster, with_habits([kind], rng), rng)).play()
+        cluster = AdapterCluster(ReferenceAdapter(), ClusterSetup().resized(3, 2))
+        Reigns(ReignRun(cluster, with_habits([kind], rng), rng)).play(require_no_threat)
         assert (cluster.record.violation, cluster.checker.deviations) == (None, {})
         requests |= {request["do"] for request in cluster.record.requests}
     assert requests.intersection(KINDS[kind].requests)

@@ -25,9 +25,8 @@ def play_until_broken(run: ReignRun, guard: str, tried: TriedMoves) -> None:
         if any(deviation.guard == guard for deviation in deviations) and run.rng.chance(STOP_CHANCE):
             raise GuardBrokenError
 
-    run.cluster.after_event = watch
     try:
-        Reigns(run, tried).play()
+        Reigns(run, tried).play(watch)
     except GuardBrokenError:
         continue_to_harm(run.cluster, run.rng.chance(0.5), run.rng)
 

@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Callable, Hashable
 
 from raftproof.common.randomness import Rng
-from raftproof.judging.adapter.cluster import AdapterCluster, EventHook
+from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.protocol import ClusterEvent
 from raftproof.judging.adapter.record import RunRecord
 from raftproof.oracle.trace_format import (
@@ -33,22 +33,17 @@ Content = tuple[Hashable, int, int, int]
 class LateMessages:
     """An `EventHook` that delivers old messages in situations that no earlier run has tried.
 
-    Args:
-        tried: The situations that have had a late message. The runs of a batch share this counter.
-        earlier_hook: Another hook, which is called first.
+    `tried` has the situations in which a late message has arrived. The runs of a batch share it.
     """
 
-    def __init__(self, tried: Counter[Hashable], rng: Rng, earlier_hook: EventHook | None = None) -> None:
+    def __init__(self, tried: Counter[Hashable], rng: Rng) -> None:
         self._tried = tried
         self._rng = rng
-        self._earlier_hook = earlier_hook
         self._inboxes: dict[str, dict[Content, Message]] = {}
         self._sorted = 0
         self._left = MAX_PER_RUN
 
     def __call__(self, cluster: AdapterCluster, event: ClusterEvent, is_executed: bool) -> None:
-        if self._earlier_hook:
-            self._earlier_hook(cluster, event, is_executed)
         record = cluster.record
         if not (is_executed and self._left) or event.server in record.crashed:
             return
@@ -62,7 +57,7 @@ class LateMessages:
             if is_new and self._is_due(cluster, message):
                 self._tried[situation] += 1
                 self._left -= 1
-                cluster.deliver(message)
+                deliver_late(cluster, message)
                 return
 
     def _is_due(self, cluster: AdapterCluster, message: Message) -> bool:
@@ -76,6 +71,15 @@ class LateMessages:
             self._inboxes.setdefault(message.to, {})[content_of(message)] = message
         self._sorted = len(sent)
         return self._inboxes.get(server, {})
+
+
+def deliver_late(cluster: AdapterCluster, message: Message) -> None:
+    """Deliver a message. The answers to a repetition are left behind, since they may reveal what the run has hidden."""
+    messages = cluster.messages
+    known, is_repeated = len(messages.sent), message.id in messages.delivered
+    cluster.deliver(message)
+    for answer in messages.sent[known:] if is_repeated else ():
+        messages.set_aside(answer)
 
 
 def content_of(message: Message) -> Content:

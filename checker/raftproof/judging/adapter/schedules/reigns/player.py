@@ -6,6 +6,7 @@ Most reigns end when only a minority has the leader's entries, earlier leaders r
 from collections import Counter
 from collections.abc import Hashable
 
+from raftproof.judging.adapter.cluster import EventHook
 from raftproof.judging.adapter.schedules.macro_steps import deliver_waiting, last_position, pass_interval
 from raftproof.judging.adapter.schedules.reigns.elections import elect, let_outsider_campaign
 from raftproof.judging.adapter.schedules.reigns.endings import (
@@ -46,10 +47,14 @@ class Reigns:
         if "torn steps" in theme.kinds and "crash_after" in cluster.support.can:
             cluster.before_event = TornSteps(self.run)
 
-    def play(self) -> None:
-        """Play a whole run. Afterwards no more faults are injected, so that a liveness test can follow."""
+    def play(self, after_event: EventHook | None = None) -> None:
+        """Play a whole run. Afterwards no more faults are injected, so that a liveness test can follow.
+
+        By default, old messages arrive after some events. A run with an `after_event` hook has another aim, which they
+        would disturb.
+        """
         cluster = self.run.cluster
-        cluster.after_event = LateMessages(self._tried, self.run.rng, cluster.after_event)
+        cluster.after_event = after_event or LateMessages(self._tried, self.run.rng)
         try:
             self._play_reigns()
         finally:
