@@ -67,11 +67,12 @@ def refused_features(design: Description) -> frozenset[Feature]:
     """Return the omitted features that the proof of the code leaves out, and shows that the class refuses.
 
     A class that merely returns None from `configuration_after` is still proved for logs with membership changes, which
-    claims more, unless it does not read its members from the log.
+    claims more, unless it does not read its members from the log, or needs the permissive specification.
     """
     if design.is_permissive and design.omits | design.unserved_features >= BEFORE_THE_LEADER:
         return design.omits | BEFORE_THE_LEADER
-    return design.omits if design.declares_omissions or design.has_own_members else frozenset()
+    is_left_out = design.declares_omissions or design.has_own_members or design.is_permissive
+    return design.omits if is_left_out else frozenset()
 
 
 def may_be_permissive(design: Description) -> bool:
