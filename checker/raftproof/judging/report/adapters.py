@@ -122,7 +122,7 @@ def shown_reproduction(found: Reproduction, judgement: AdapterData | None) -> Sh
             "cut_off": saved.absent.get("cut off", []),
             "events": saved.events,
             "known_causes": known_causes(found, judgement) if judgement is not None else {},
-            "obstacle": found.obstacle or None,
+            "obstacle": found.obstacle or found.evidence or None,
             "turning_point": found.turning_point,
             "traceback": found.traceback,
         },
@@ -205,8 +205,8 @@ def cause_facts(found: Reproduction) -> Iterator[ReportRow]:
     is_safety = found.symptom.kind == "safety"
     if found.traceback:
         yield ReportRow("raised", origin_text(found.traceback))
-    if found.obstacle:
-        yield ReportRow("obstacle", found.obstacle)
+    if obstacle := found.evidence or found.obstacle:
+        yield ReportRow("obstacle", obstacle)
     if step := found.turning_point:
         yield ReportRow("trigger", f"step {step}. If the faults end before it, the cluster makes progress.")
     for step, deviation in found.causes:

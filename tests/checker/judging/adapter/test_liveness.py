@@ -12,14 +12,19 @@ from msgspec.structs import replace
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof import ScriptedCluster, replay_schedule
+from raftproof.checking.raft import MUTANTS
+from raftproof.judging.adapter.capabilities import capabilities_of
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.liveness.stall_detection import MAX_LOOP_EVENTS, run_liveness_test
+from raftproof.judging.adapter.liveness.loops import MAX_LOOP_EVENTS
+from raftproof.judging.adapter.liveness.stall_detection import run_liveness_test
 from raftproof.judging.adapter.protocol import Adapter, ClusterOptions, ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServer
 from raftproof.judging.adapter.reference.write_queue import queued_adapter
 from raftproof.judging.adapter.replay import FinishedRun, Schedule, replay
-from raftproof.judging.adapter.reproductions.reproduction import violation_symptom
+from raftproof.judging.adapter.reproductions.reproduction import reproduction_of, violation_symptom
 from raftproof.judging.adapter.reproductions.saved_schedules import write_schedule
+from raftproof.judging.adapter.suite.plan import SuitePlan
+from raftproof.judging.adapter.suite.tally import SHORT_STALL_EVENTS, SuiteTally
 from raftproof.judging.report.adapters import adapter_report
 from raftproof.judging.report.narrators.schedules import narrate_schedule
 from raftproof.judging.report.text import report_text
@@ -115,6 +120,15 @@ STALLS: dict[str, tuple[Callable[[], FinishedRun], str, str]] = {
     ),
 }
 
+OBSTACLES = {
+    "election": "a server that could win asks for no votes",
+    "commit": "the leader ignores each write, although all its entries are committed",
+    "catch-up": "a voter refuses the leader's entries",
+    "joint consensus": "the leader has committed its joint configuration, but does not append the next one",
+    "read": "the leader ignores each read, although it hears from a quorum",
+    "transfer": "a voter ignores the vote requests of a candidate whose log is good enough",
+}
+
 
 @pytest.mark.slow
 @pytest.mark.parametrize("goal", STALLS)
@@ -126,6 +140,7 @@ def test_each_goal_can_be_missed(goal: str) -> None:
     assert reason in cluster.record.violation.reason
     assert stall.start <= stall.loop.start
     assert len(stall.loop) <= MAX_LOOP_EVENTS
+    assert (stall.evidence or stall.obstacle) == OBSTACLES[goal]
 
 
 class StopsAfterOneWrite(ReferenceServer):
@@ -166,7 +181,58 @@ class ReadsWaitForAll(Raft):
 
 @pytest.mark.slow
 def test_a_state_machine_that_gets_no_entries_is_a_stall() -> None:
-    assert replay(Cluster("", partial(StopsApplying, Raft)), IDLE).stall.goal == "apply"
+    stall = replay(Cluster("", partial(StopsApplying, Raft)), IDLE).stall
+    assert (stall.goal, stall.obstacle) == ("apply", "the server is the leader")  # as the baselines of 0.4.0 name it
+    assert stall.evidence == "the server has applied 1 of the 2 entries that it knows to be committed"
+
+
+class NeverCommits(Raft):
+    def leader_commit_index(self, state: core.ServerState) -> int:
+        return state.commit_index
+
+
+class NeverAcknowledges(ReferenceServer):
+    def receive(self, sender: str, message: core.Message) -> None:
+        super().receive(sender, message)
+        self.host.sent[:] = (sent for sent in self.host.sent if type(sent.message) is not core.AppendEntriesResponse)
+
+
+@pytest.mark.parametrize(
+    ("server", "reason"),
+    [
+        (partial(ReferenceServer, NeverCommits), "although a quorum has acknowledged it"),
+        (partial(NeverAcknowledges, Raft), "because no quorum acknowledges it"),
+    ],
+)
+def test_a_leader_that_commits_nothing_is_told_from_one_that_hears_nothing(server: Any, reason: str) -> None:
+    assert replay(Cluster("", server), IDLE, patience=1).stall.evidence.endswith(reason)
+
+
+class RefusesASecondChange(ReferenceServer):
+    """Forgets that its change is complete, until its term ends."""
+
+    change_term = 0
+
+    def change(self, member: str, to: str) -> None:
+        if self.change_term == self.server.current_term:
+            self.host.refuse("change")
+        else:
+            self.change_term = self.server.current_term
+            super().change(member, to)
+
+
+def test_a_refused_change_has_an_obstacle_although_baselines_store_none() -> None:
+    def remove_one(cluster: ScriptedCluster) -> None:
+        cluster.elect("1", "1234")
+        cluster.replicate("1", "1234")
+        cluster.ask("change", "1", member="4", to="removed")
+        cluster.replicate("1", "1234")
+
+    adapter = Cluster("", partial(RefusesASecondChange, Raft))
+    judgement = replayed(adapter, after(remove_one, adapter, servers="1234").schedule)
+    assert judgement.findings[0].main.pattern.cause <= {"accept-a-change"}
+    text = " ".join(report_text(adapter_report(judgement)).split())
+    assert "obstacle the leader refuses the request, although all its entries are committed" in text
 
 
 @pytest.mark.slow
@@ -253,6 +319,78 @@ def test_a_stall_is_shrunk() -> None:
     found = reproduce(adapter, run, violation_symptom(run))
     assert found.is_repeated
     assert found.length <= 12 < found.original_length
+
+
+class RepeatsAVoteOnce(ReferenceServer):
+    """Server 3 repeats an old vote at its 60th heartbeat, as a random timer might make it do."""
+
+    heartbeats = 0
+
+    def heartbeat(self) -> None:
+        self.heartbeats += 1
+        if (self.host.name, self.heartbeats) == ("3", 60):
+            self.host.send("1", core.RequestVoteResponse(self.server.current_term, True))
+        super().heartbeat()
+
+
+@pytest.mark.slow
+def test_a_rare_event_in_a_stalled_cluster_does_not_postpone_the_loop() -> None:
+    plain = after(leave_one_behind, ReferenceAdapter(IgnoresRejections))
+    disturbed = after(leave_one_behind, Cluster("", partial(RepeatsAVoteOnce, IgnoresRejections)))
+    assert "RequestVoteResponse" in [event.message_type for event in disturbed.record.events[disturbed.stall.start :]]
+    assert disturbed.stall.loop == plain.stall.loop
+
+
+class BacksOffSlowly(ReferenceServer):
+    """Heeds a rejection only after 45 heartbeats, which is merely slow. With four entries or more, it never does."""
+
+    heartbeats = 0
+
+    def heartbeat(self) -> None:
+        self.heartbeats += 1
+        super().heartbeat()
+
+    def receive(self, sender: str, message: core.Message) -> None:
+        if not is_rejection(message) or (self.heartbeats > 45 and self.server.log.last_index < 4):
+            super().receive(sender, message)
+
+
+@pytest.mark.slow
+def test_shrinking_does_not_mistake_a_slow_recovery_for_the_stall() -> None:
+    def write_much(cluster: ScriptedCluster) -> None:
+        leave_one_behind(cluster)
+        cluster.replicate("1", "12", "e", "f")
+
+    adapter = Cluster("", partial(BacksOffSlowly, Raft))
+    run = after(write_much, adapter)
+    found = reproduce(adapter, run, violation_symptom(run), 200_000)
+    assert (found.is_repeated, found.is_minimal) == (True, True)
+    assert sum(event.do == "propose" for event in found.saved.events) <= 3
+
+
+@pytest.mark.slow
+def test_a_stall_is_short_although_it_is_not_the_first_finding() -> None:
+    class AlsoForgetsItsVote(IgnoresRejections, MUTANTS["never-persist-vote"].variant):
+        pass
+
+    def leave_one_behind_for_long(cluster: ScriptedCluster) -> None:
+        leave_one_behind(cluster)
+        cluster.replicate("1", "12", *map(str, range(10)))
+
+    def vote_twice(cluster: ScriptedCluster) -> None:
+        cluster.elect("1", "12")
+        cluster.reboot("2")
+        cluster.elect("3", "23")
+
+    adapter = ReferenceAdapter(AlsoForgetsItsVote)
+    tally = SuiteTally(adapter, SuitePlan(capabilities_of(adapter), ClusterSetup()))
+    runs = replay(adapter, schedule_of(vote_twice, adapter)), after(leave_one_behind_for_long, adapter)
+    tally.triage.waiting = [reproduction_of(run, violation_symptom(run), "") for run in runs]
+    assert tally.findings()[1].main.length > SHORT_STALL_EVENTS
+    tally.shrink_first_finding(lambda _: None)
+    first, stall = (finding.main for finding in tally.findings())
+    assert (first.is_minimal, stall.symptom.kind) == (True, "stall")
+    assert len(stall.saved.numbered_steps) <= 40
 
 
 # Correct libraries with other habits

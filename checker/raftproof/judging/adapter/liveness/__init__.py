@@ -9,7 +9,7 @@ Read `stall_detection` first: it runs the test.
 - `quorums` decides which servers must make progress, and `goals` defines what they must achieve.
 - `fair_schedule` delivers the messages and lets time pass.
 - `leader_stability` decides whether a leader has lost its office without a reason.
-- `stall_causes` and `neglected_duties` explain a stall.
+- `stall_causes`, `stall_evidence` and `neglected_duties` explain a stall, and `loops` finds the steps that repeat.
 
 The suite first runs short tests. `raftproof.judging.adapter.suite.stall_confirmation` repeats those that fail.
 """

@@ -1,7 +1,6 @@
 """Run a liveness test, and describe the stall if the cluster fails it."""
 
-from collections.abc import Hashable, Mapping, Sequence
-from itertools import pairwise
+from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from raftproof.common.wording import counted, listed
@@ -12,11 +11,12 @@ from raftproof.judging.adapter.duties.timers import QUORUM_CHECK_TIMEOUTS
 from raftproof.judging.adapter.liveness.fair_schedule import fair_schedule
 from raftproof.judging.adapter.liveness.goals import PROBLEMS, Goal, LivenessGoals, UnmetGoal, closing_request
 from raftproof.judging.adapter.liveness.leader_stability import Tenure, needless_end, undisputed_tenure
+from raftproof.judging.adapter.liveness.loops import repeating_events
 from raftproof.judging.adapter.liveness.neglected_duties import find_cause
 from raftproof.judging.adapter.liveness.quorums import lasting_voters
 from raftproof.judging.adapter.liveness.stall_causes import StalledCluster
+from raftproof.judging.adapter.liveness.stall_evidence import find_evidence
 from raftproof.judging.adapter.protocol import AdapterError
-from raftproof.judging.adapter.record import Executed
 from raftproof.judging.adapter.schedules.macro_steps import (
     await_votes,
     campaign,
@@ -64,8 +64,6 @@ HEARTBEAT_ROUNDS = range(1, 5)
 Earlier messages may still announce the last commit, and later ones may be caused by timeouts.
 """
 
-MAX_LOOP_EVENTS = 30
-
 PROPERTY_OF_GOAL = {
     "election": properties.AVAILABILITY,
     "commit": properties.AVAILABILITY,
@@ -88,7 +86,9 @@ class Stall(NamedTuple):
     unmet_goal: str
     """What failed to happen, such as "server 2 does not catch up"."""
     obstacle: str
-    """What keeps the cluster from the goal, such as "a learner refuses the leader's snapshot"."""
+    """What keeps the cluster from the goal, such as "a learner refuses the leader's snapshot". Baselines store it."""
+    evidence: str
+    """What a report shows in place of an `obstacle` that says too little, or ""."""
     cause: Neglect | None = None
 
 
@@ -123,7 +123,7 @@ class LivenessTest:
         self._max_rounds = patience * (BASE_ROUNDS + ROUNDS_PER_SERVER * len(cluster.servers) + longest_log + timeout)
         self._round_starts: list[int] = []
         self._has_heartbeats = False
-        self._obstacles: dict[UnmetGoal, str] = {}
+        self._obstacles: dict[UnmetGoal, tuple[str, str]] = {}
         self._tenure: Tenure | None = None
         self._deposed: tuple[UnmetGoal, int] | None = None
         """The first violation of Leader Stability, and the position after the event that deposed the leader."""
@@ -295,9 +295,11 @@ class LivenessTest:
         self._schedule.run_round()
         return any(entry.configuration for entry in self._record.logs[leader][last:])
 
-    def _find_obstacle(self, unmet: UnmetGoal, end: int | None = None) -> str:
+    def _find_obstacle(self, unmet: UnmetGoal, end: int | None = None) -> tuple[str, str]:
+        """Return the obstacle and the evidence of a stall."""
         events = self._record.executed[self._start : end]
-        return StalledCluster(self._record, self._schedule.live, events).find_obstacle(unmet)
+        obstacle = StalledCluster(self._record, self._schedule.live, events).find_obstacle(unmet)
+        return obstacle, find_evidence(self._record, unmet, events)
 
     def _requirement_of(self, goal: Goal) -> str | None:
         """Return the name of the property that a missed goal violates, or None if the design waives it."""
@@ -333,41 +335,5 @@ class LivenessTest:
         reason += ", until it has been elected again" if unmet.goal == "change" else ""
         without = f" without {listed(schedule.down)}" if schedule.down else ""
         self._record.violation = Violation(f"the liveness test{without}", "no more faults", requirement, reason)
-        obstacle = self._obstacles.get(unmet) or self._find_obstacle(unmet, end)
-        return Stall(unmet.goal, schedule.down, self._start, loop, unmet_goal, obstacle, cause)
-
-
-def repeating_events(executed: Sequence[Executed], round_starts: Sequence[int]) -> range:
-    """Find the events that a stalled cluster keeps repeating, so that a report can show them as a loop.
-
-    We assume that whatever still happens in the second half of the liveness test belongs to the loop. Terms and
-    counters may keep growing, so they are ignored when events are compared.
-
-    Returns the indexes in `executed` of the first pass through the loop, shortened if it is too long to show.
-    """
-    rounds = [range(start, end) for start, end in pairwise(round_starts)]
-    kinds = [{kind_of(executed[at]) for at in events if not executed[at].is_idle} for events in rounds]
-    late = set().union(*kinds[len(kinds) // 2 :])
-    first = max((number + 1 for number, its_kinds in enumerate(kinds) if not its_kinds <= late), default=0)
-    start = end = round_starts[first]
-    shown = [at for at in range(start, len(executed)) if not executed[at].is_idle]
-    limit = shown[MAX_LOOP_EVENTS] if len(shown) > MAX_LOOP_EVENTS else len(executed)
-    for events, its_kinds in zip(rounds[first:], kinds[first:], strict=True):
-        if end > start and (not late or events.stop > limit):
-            break
-        if end == start or its_kinds & late:
-            end = events.stop
-        late -= its_kinds
-    return range(start, min(end, limit))
-
-
-def kind_of(executed: Executed) -> Hashable:
-    message = executed.message
-    is_positive = getattr(message, "success", None) or getattr(message, "granted", None)
-    # An entry is stored or committed only once, although the same kind of message keeps arriving.
-    is_progress = any(step.log or step.state.commit != executed.before.commit for step in executed.steps)
-    event = executed.event
-    failed_calls = frozenset(type(step.failed_call) for step in executed.steps if step.failed_call)
-    steps_down = executed.before.role != "follower" and any(step.state.role == "follower" for step in executed.steps)
-    effects = is_positive, is_progress, failed_calls, steps_down
-    return event.do, event.server, event.sender, type(message).__name__, effects
+        obstacle, evidence = self._obstacles.get(unmet) or self._find_obstacle(unmet, end)
+        return Stall(unmet.goal, schedule.down, self._start, loop, unmet_goal, obstacle, evidence, cause)

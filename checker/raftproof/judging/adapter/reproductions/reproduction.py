@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from functools import lru_cache, partial
 from typing import NamedTuple
 
 import msgspec
@@ -11,7 +12,7 @@ import msgspec
 from raftproof.common.wording import counted
 from raftproof.judging.adapter.checks import Checks
 from raftproof.judging.adapter.duties.catalogue import DUTIES
-from raftproof.judging.adapter.liveness import GOALS_OF_A_LEADER, Stall
+from raftproof.judging.adapter.liveness import FULL_PATIENCE, GOALS_OF_A_LEADER, Stall
 from raftproof.judging.adapter.protocol import Adapter, StackFrame, panic_name
 from raftproof.judging.adapter.record import RunRecord
 from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay
@@ -65,7 +66,8 @@ class Reproduction:
         has_ticks: Whether the library ran its timers from clock ticks. Otherwise, the judge chose when they fired.
         promises: The duties, such as sending heartbeats, that the library was declared to meet in this run.
         traceback: For a panic, the calls that led to it, the outermost first.
-        obstacle: For a liveness violation, what keeps the cluster from its goal.
+        obstacle: For a liveness violation, what keeps the cluster from its goal, as a baseline names it.
+        evidence: A more precise description of that obstacle, if there is one.
         is_minimal: Whether shrinking has ended before its budget was spent.
         mistakes: The guards of the `causes` that follow from no earlier one, with the kinds of step that broke them.
         kinds: The kind of each step among the `causes`, by its guard.
@@ -83,6 +85,7 @@ class Reproduction:
     turning_point: int | None = None
     traceback: tuple[StackFrame, ...] = ()
     obstacle: str = ""
+    evidence: str = ""
     is_minimal: bool = False
     has_ticks: bool = False
     promises: frozenset[str] = frozenset()
@@ -249,15 +252,47 @@ class Shrinking:
         self.is_interrupted = False
         self._successes = [self.found.saved.schedule]
         self._simplest: Schedule | None = None  # until shrinking has finished
+        self._patience = 1
+        self._replay_in_full = lru_cache(maxsize=1)(partial(replay, self.adapter))
 
     def run(self) -> None:
         if self.found.symptom.requirement != TIMELY_RESPONSES:
             with suppress(LimitReachedError, *END_OF_RUN):
-                schedule = self.found.saved.schedule
-                record = replay(self.adapter, schedule._replace(down=None), "nothing").record
-                failing = FailingSchedule(schedule, record.executed, len(self.found.saved.numbered_steps))
-                clock = record.support.clock if record.support.has_ticks else None
-                self._simplest = ScheduleShrinker(failing, self._attempt, clock).run()
+                simplest = self._shrink(self.found.saved.schedule)
+                while self._becomes_more_patient(simplest):
+                    simplest = self._shrink(self._shortest_failing())
+                self._simplest = simplest
+
+    def _shrink(self, schedule: Schedule) -> Schedule:
+        record = replay(self.adapter, schedule._replace(down=None), "nothing").record
+        failing = FailingSchedule(schedule, record.executed, len(self.found.saved.numbered_steps))
+        clock = record.support.clock if record.support.has_ticks else None
+        return ScheduleShrinker(failing, self._attempt, clock).run()
+
+    def _becomes_more_patient(self, simplest: Schedule) -> bool:
+        """Lengthen the liveness test of later attempts if the cluster is merely slow after `simplest`, and say so.
+
+        Shrinking has then lost the stall on its way, and would otherwise have to report a much longer schedule.
+        """
+        if self.found.symptom.kind != "stall" or self._patience == FULL_PATIENCE:
+            return False
+        if self._schedule_with_failure(self._replay_in_full(simplest)):
+            return False
+        self._patience = min(FULL_PATIENCE, 2 * self._patience)
+        while self._patience < FULL_PATIENCE and self._attempt(simplest):
+            self._patience = min(FULL_PATIENCE, 2 * self._patience)
+        return True
+
+    def _shortest_failing(self) -> Schedule:
+        """Return a short one of the earlier successes that still fails, and forget the others."""
+        original = self.found.saved.schedule
+        candidates = self._fallbacks()
+        self._successes = [original]
+        return next(filter(self._attempt, candidates), original)
+
+    def _fallbacks(self) -> list[Schedule]:
+        simplest_first = sorted(self._successes, key=complexity)
+        return simplest_first[:: 1 + len(simplest_first) // FALLBACKS]
 
     def run_until_interrupted(self) -> Reproduction:
         """Shrink, and return the result. The first Ctrl-C only ends the shrinking, and sets `is_interrupted`."""
@@ -276,11 +311,10 @@ class Shrinking:
         found = self.found
         if found.symptom.requirement == TIMELY_RESPONSES:
             return found
-        simplest_first = sorted(self._successes, key=complexity)
-        candidates = [self._simplest, *simplest_first[:: 1 + len(simplest_first) // FALLBACKS], found.saved.schedule]
+        candidates = [self._simplest, *self._fallbacks(), found.saved.schedule]
         with suppress(*END_OF_RUN):
             for schedule in dict.fromkeys(filter(None, candidates)):
-                repeated = replay(self.adapter, schedule)
+                repeated = self._replay_in_full(schedule)
                 if self._schedule_with_failure(repeated):
                     turning_point = find_turning_point(repeated) if self._simplest else None
                     result = reproduction_of(repeated, found.symptom, found.found_by, turning_point)
@@ -296,7 +330,9 @@ class Shrinking:
         needs_guards = has_guards and (symptom.deviation or self._avoided or self.keeps_pattern)
         checks: Checks = "specification" if needs_guards else "properties"
         try:
-            run = replay(self.adapter, schedule, checks, patience=1, tests_leader=symptom.detail in GOALS_OF_A_LEADER)
+            run = replay(
+                self.adapter, schedule, checks, self._patience, tests_leader=symptom.detail in GOALS_OF_A_LEADER
+            )
         except END_OF_RUN:  # the adapter may not support a smaller cluster
             self.requests += 1
             return None
@@ -403,6 +439,7 @@ def reproduction_of(
         turning_point=turning_point,
         traceback=record.traceback if symptom.kind == "panic" else (),
         obstacle=stall.obstacle if stall else "",
+        evidence=stall.evidence if stall else "",
         has_ticks=record.support.has_ticks,
         promises=record.support.promises,
         mistakes=mistakes_of(causes, steps),

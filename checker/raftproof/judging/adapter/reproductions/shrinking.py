@@ -73,6 +73,7 @@ class ScheduleShrinker:
 
     def run(self) -> Schedule:
         """Return the simplest schedule that is found. Raises LimitReachedError if the budget is spent before."""
+        self._improve_by(prefixes)  # each other attempt would replay the whole of a long stall
         self._improve_by(self._without_ticks)
         before = None
         while self._best != before:

@@ -2,6 +2,7 @@
 
 from collections import defaultdict, deque
 from collections.abc import Callable, Hashable, Iterator, Sequence
+from contextlib import suppress
 from functools import partial
 from itertools import count
 
@@ -28,6 +29,9 @@ MAX_HANGS = 3
 MIN_SHRINK_REQUESTS = 3_000
 MAX_SHRINK_REQUESTS = 40_000
 """The maximum number of adapter requests to spend on shrinking one schedule while the search is still running."""
+
+SHORT_STALL_EVENTS = 40
+"""The longest schedule of a stall that stays as the search has left it."""
 
 MAX_LEADS = 20
 """How many of the newest leads for each guard later batches get."""
@@ -150,19 +154,35 @@ class SuiteTally(Tally[Batch, BatchResult]):
         return [self.batch(SHRINKING, partial(shrink_and_escalate, found), each, None) for found in failures]
 
     def shrink_first_finding(self, progress: Progress) -> None:
-        is_late = self.plan.limits.is_late
+        """Shrink the first finding completely. Up to half of its budget first goes to other stalls that are long.
+
+        Each attempt at a stall costs a whole liveness test, so the search's budget often leaves it at full length.
+        """
         left = FIRST_FINDING_REQUESTS
-        while left > 0 and not is_late():
-            first = next((finding.main for finding in self.findings()), None)  # shrinking may change their order
-            if first is None or not first.can_shrink:
-                return
-            known = (*patterns_of(self.entries), *self.triage.shrunk_patterns)
-            shrinking = Shrinking(self._adapter, first, left, is_late, known, progress=progress)
-            try:
-                shrunk = shrinking.run_until_interrupted()
-            except OutOfTimeError:
-                return  # the search is complete, and its finding only stays longer
-            self.triage.take_shrunk(first, shrunk)
-            if shrinking.is_interrupted:
-                raise KeyboardInterrupt
-            left = left - shrinking.requests if shrunk.is_minimal else 0
+        with suppress(OutOfTimeError):  # the search is complete, and its findings only stay longer
+            later = [finding.main for finding in self.findings()[1:]]
+            stalls = [found for found in later if found.symptom.kind == "stall" and is_long(found)]
+            for stall in stalls:
+                share = min(MAX_SHRINK_REQUESTS, FIRST_FINDING_REQUESTS // 2 // len(stalls))
+                _, requests = self._shrink_now(stall, share, progress)
+                left -= requests
+            while left > 0 and not self.plan.limits.is_late():
+                first = next((finding.main for finding in self.findings()), None)  # shrinking may change their order
+                if first is None or not first.can_shrink:
+                    return
+                shrunk, requests = self._shrink_now(first, left, progress)
+                left = left - requests if shrunk.is_minimal else 0
+
+    def _shrink_now(self, found: Reproduction, max_requests: int, progress: Progress) -> tuple[Reproduction, int]:
+        """Shrink a failing run in this process, and return the result and its cost in requests."""
+        known = (*patterns_of(self.entries), *self.triage.shrunk_patterns)
+        shrinking = Shrinking(self._adapter, found, max_requests, self.plan.limits.is_late, known, progress=progress)
+        shrunk = shrinking.run_until_interrupted()
+        self.triage.take_shrunk(found, shrunk)
+        if shrinking.is_interrupted:
+            raise KeyboardInterrupt
+        return shrunk, shrinking.requests
+
+
+def is_long(stall: Reproduction) -> bool:
+    return stall.can_shrink and stall.length > SHORT_STALL_EVENTS
