@@ -20,6 +20,9 @@ SOURCE_SUFFIXES = {".c", ".h", ".go", ".mod", ".sum", ".rs", ".toml", ".lock", "
 SKIPPED_NAMES = {"target", "node_modules", "kit", "adapter.toml"}
 """The files that are not copied from a template: build products, the link to its kit, and adapter.toml."""
 
+COVERAGE_RECIPE = {"coverage.sh", "Lcov.java"}
+"""The files of a language's first template that its other styles share."""
+
 
 class ProjectLanguage(NamedTuple):
     """How to build and judge the template for one language."""
@@ -154,6 +157,7 @@ def write_project(language: str, directory: Path, style: str = "steps") -> None:
 def render_project(name: str, style: str = "steps") -> dict[Path, str]:
     language = LANGUAGES[name]
     files = read_sources(TEMPLATES / (name if style == "steps" else f"{name}_{style.replace('-', '_')}"))
+    files |= {path: text for path, text in read_sources(TEMPLATES / name).items() if path.name in COVERAGE_RECIPE}
     if language.kit:
         files |= {"kit" / path: text for path, text in read_sources(KITS / language.kit).items()}
     values = language._asdict() | {

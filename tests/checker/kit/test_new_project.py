@@ -84,6 +84,7 @@ def test_a_project_refers_to_nothing_outside_it(language: str, style: str, tmp_p
     assert new_project(language, tmp_path, style) == 0
     assert "LIBRARY" in (tmp_path / LANGUAGES[language].adapter_file).read_text()
     assert ci_commands(tmp_path)["Build"] in (tmp_path / "README.md").read_text()
+    assert (tmp_path / "coverage.sh").exists() == ("coverage.sh" in (tmp_path / "README.md").read_text())
     assert (tmp_path / "kit").is_dir() == (language != "python")
     assert [path for path in tmp_path.rglob("*") if path.is_file() and "../../" in path.read_text()] == []
 

@@ -1,1 +1,0 @@
-../java/Lcov.java

@@ -1,1 +1,0 @@
-../java/coverage.sh
