@@ -294,7 +294,8 @@ class ProofRun(BaseResult):
         subject: What the user asked for: "all", a subject, or the name of a property.
         design: The rules that the user has chosen, before any custom quorums are applied.
         quorums: A description of custom quorums, to follow the name of the rules.
-        failing_run: A run that a short check has found after the proof had failed.
+        was_checked: Whether a short check has looked for a bug, because the proof had failed.
+        failing_run: The run that this check has found.
     """
 
     subject: str
@@ -302,6 +303,7 @@ class ProofRun(BaseResult):
     design: Description = STANDARD
     quorums: str = ""
     is_interrupted: bool = False
+    was_checked: bool = False
     failing_run: FailingRun | None = None
 
     @cached_property

@@ -132,7 +132,7 @@ EXAMPLES: dict[type, Example] = {
     FailureTable: Example(
         lambda: explore_failures([1], pre_votes=[False]),
         {"limit": "interrupted"},
-        lambda table: table_document(table, 1, None),
+        lambda table: table_document(table, 1, design_of(None)),
     ),
     FaultAnswer: Example(
         lambda: FaultAnswer(FaultScenario(3, LastingFault()), design_of(None)),

@@ -40,7 +40,7 @@ def run_stages(reporter: Reporter, tasks: Tasks, show: Callable[[list[str]], Non
                     break
             running = None
             if may_have_a_bug(run):
-                run.failing_run = failing_run(run.design, tasks)
+                run.failing_run, run.was_checked = failing_run(run.design, tasks), True
     except KeyboardInterrupt:
         run.is_interrupted = True
         if running is not None:

@@ -45,7 +45,8 @@ class PermissiveActions(DesignActions):
                 self._take_now(SKIP_TERMS, t=t)
         elif field is raft.leader:
             # A candidate may learn of a commit from the vote with which it wins.
-            if self._input.cls is core.RequestVoteResponse and path.fork(all_of(spec.candidate(spec.n), self._rises)):
+            is_vote = self._input.cls is core.RequestVoteResponse or is_own_message(self._input.cls)
+            if is_vote and path.fork(all_of(spec.candidate(spec.n), self._rises, self._commit <= spec.last)):
                 self._know_committed(is_last_chance=False)
         else:
             self._know_acknowledged()
@@ -93,7 +94,7 @@ class PermissiveActions(DesignActions):
 
         proves = partial(knowledge.proves, indexes=[index])
         reasons = [is_known, is_counted] if may_count else [is_known]
-        efforts = (Effort.QUICK, Effort.THOROUGH) if is_last_chance else (Effort.QUICK,)
+        efforts = (Effort.QUICK, Effort.THOROUGH)
         reason = next((reason for effort in efforts for reason in reasons if proves(reason, effort)), None)
         if reason is None:
             for reason in reasons:

@@ -243,6 +243,8 @@ class Reporter:
                     "These guesses would have helped, but could not be proved:",
                     *(Paragraph(text, "- ") for text in proof.unproved_guesses),
                 ]
+            if self.run.was_checked and subject == "code":
+                yield [Paragraph("A short check with random runs has found no violation, so the class may be safe.")]
             if proof.refutation:
                 yield advice_blocks(subject, proof.refutation, self.check_options())
 
