@@ -109,7 +109,8 @@ class JudgedRun:
             yield NO_TIME_OUT
         yield from waived_property_caveats(self.run.cluster.checker.deviations.values())
         omitted = {name for feature in support.contract.omits for name in CAPABILITIES_OF_FEATURE.get(feature, ())}
-        if untested := [text for method, text in OPTIONAL_FEATURES.items() if method not in {*support.can, *omitted}]:
+        covered = {*support.can, *omitted, *(["change"] if "change_voters" in support.can else [])}
+        if untested := [text for method, text in OPTIONAL_FEATURES.items() if method not in covered]:
             yield f"not tested: {listed(untested)}; see `raftproof docs reference/kits`"
         for request, reason in support.unsupported.items():
             if request in ("propose", "crash"):

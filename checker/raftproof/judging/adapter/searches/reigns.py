@@ -13,7 +13,7 @@ Between its elections, a run makes a few of these kinds of moves, in any order:
 - Slow calls: a call times out, its retry succeeds, traffic goes on, and then the original arrives.
 - Timers: a timeout passes; with ticks, voters elect as early as they are willing, which tests leases.
 
-In every run, any old message may also arrive again after any step that changes the state of its receiver.
+In the runs of a batch, any old message may also arrive again after any step that changes the state of its receiver.
 """
 
 from collections.abc import Iterator
@@ -27,6 +27,7 @@ from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.duties.catalogue import COMMON_DUTIES
 from raftproof.judging.adapter.protocol import Adapter, ClusterSetup
 from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun
+from raftproof.judging.adapter.schedules.reigns.late_messages import LateMessages
 from raftproof.judging.adapter.schedules.reigns.player import Reigns
 from raftproof.judging.adapter.schedules.reigns.run import ReignRun
 from raftproof.judging.adapter.schedules.reigns.theme import PLAIN_SERVERS, draw_theme
@@ -98,8 +99,9 @@ def play_reigns(base: ClusterSetup, can: Capabilities, servers: int | None, may_
         cluster = runs.begin(setup)
         refusals = 0 if cluster else refusals + 1
         if cluster:
+            late_messages = LateMessages(runs.tried_moves, runs.rng)
             with suppress(*END_OF_RUN):
-                Reigns(ReignRun(cluster, theme, runs.rng), runs.tried_moves).play()
+                Reigns(ReignRun(cluster, theme, runs.rng), runs.tried_moves).play(late_messages)
             runs.end(cluster, LIVENESS_CHANCE)
             runs.note_leads(cluster, theme)
         if (leads := runs.leads) and runs.rng.chance(LEAD_CHANCE) and runs.may_go_on():

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from raftproof import judge_adapter
-from raftproof.judging.adapter.capabilities import capabilities_of
+from raftproof.judging.adapter.capabilities import capabilities_of, has_all
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.protocol import ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter
@@ -46,7 +46,7 @@ def test_a_library_without_elections_gets_no_message() -> None:
 
 def test_the_quick_job_has_all_operations_that_the_adapter_supports_and_a_shorter_one_has_some() -> None:
     capabilities = capabilities_of(ReferenceAdapter())
-    supported = [operation for operation in OPERATIONS if capabilities.can.issuperset(operation.needs)]
+    supported = [operation for operation in OPERATIONS if has_all(capabilities.can, operation.needs)]
     for effort, expected in ((QUICK_EFFORT, len(supported)), (0.0001, 1)):
         tally = SuiteTally(ReferenceAdapter(), SuitePlan(capabilities, ClusterSetup(), effort=effort))
         assert len(DeposedLeaderSearch(tally).operations()) == expected

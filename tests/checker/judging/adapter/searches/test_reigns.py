@@ -46,7 +46,7 @@ def played(adapter: Any, seed: int, network: Network | None = None) -> AdapterCl
     rng = Rng(SEED_OFFSET + seed)
     theme, setup = draw_theme(ClusterSetup(network=network), capabilities_of(adapter), None, True, rng)
     cluster = AdapterCluster(adapter, setup)
-    Reigns(ReignRun(cluster, theme, rng)).play()
+    Reigns(ReignRun(cluster, theme, rng)).play(LateMessages(Counter(), rng))
     return cluster
 
 
@@ -177,5 +177,5 @@ def test_no_message_comes_again_if_the_network_rules_that_out(network: Network) 
 def test_no_fault_of_a_run_lasts_into_its_liveness_test() -> None:
     rng = Rng(SEED_OFFSET)
     cluster = AdapterCluster(ReferenceAdapter(), ClusterSetup())
-    Reigns(ReignRun(cluster, with_habits(["torn steps"], rng), rng)).play()
+    Reigns(ReignRun(cluster, with_habits(["torn steps"], rng), rng)).play(LateMessages(Counter(), rng))
     assert (cluster.before_event, cluster.after_event) == (None, None)

@@ -15,7 +15,6 @@ from raftproof.judging.adapter.schedules.reigns.endings import (
     exploit_threats,
     read_at_old_leaders,
 )
-from raftproof.judging.adapter.schedules.reigns.late_messages import LateMessages
 from raftproof.judging.adapter.schedules.reigns.moves import MOVES, Move, TornSteps, let_timer_run_out, reach_all
 from raftproof.judging.adapter.schedules.reigns.run import PREFERENCE, ReignRun
 from raftproof.judging.adapter.schedules.reigns.theme import PLAIN_SERVERS
@@ -48,13 +47,9 @@ class Reigns:
             cluster.before_event = TornSteps(self.run)
 
     def play(self, after_event: EventHook | None = None) -> None:
-        """Play a whole run. Afterwards no more faults are injected, so that a liveness test can follow.
-
-        By default, old messages arrive after some events. A run with an `after_event` hook has another aim, which they
-        would disturb.
-        """
+        """Play a whole run. Afterwards no more faults are injected, so that a liveness test can follow."""
         cluster = self.run.cluster
-        cluster.after_event = after_event or LateMessages(self._tried, self.run.rng)
+        cluster.after_event = after_event
         try:
             self._play_reigns()
         finally:
