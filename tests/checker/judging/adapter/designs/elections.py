@@ -104,6 +104,7 @@ class LeadsAtItsStart(Raft):
         if self.role == "leader":
             self.log += (Entry(self.term, ""),)
             self.save()
+            self.count_match(self.name, len(self.log))
 
 
 class ChecksItsQuorum(Raft):
