@@ -189,7 +189,10 @@ def compact(run: ReignRun, leader: str) -> None:
         commit_a_prefix(run, leader)
     run.compact(rng.one_of(([leader], [leader, *followers], [leader, *followers], followers)))
     if followers and rng.chance(0.6):
-        overtake(run, leader, min(followers, key=lambda server: run.record.states[server].last), InstallSnapshot)
+        furthest_behind = min(followers, key=lambda server: run.record.states[server].last)
+        follower = run.shuffled(followers, preferred=run.diverged_from(leader) or [furthest_behind])[0]
+        run.reboot_if_diverged(follower, leader, chance=0.7)
+        overtake(run, leader, follower, InstallSnapshot)
 
 
 def read(run: ReignRun, leader: str) -> None:

@@ -125,8 +125,8 @@ class ReignRun:
             self.depose(follower, may_restart=False)
         if self.theme.is_plain and "snapshots" in self.theme.kinds:
             cluster.execute_at("compact", rng.one_of((leader, follower)))
-        if "snapshots" in self.theme.kinds and follower in self.diverged_from(leader) and rng.chance(0.4):
-            cluster.reboot(follower)  # without its commit index, it may need a snapshot although it has a longer log
+        if "snapshots" in self.theme.kinds:
+            self.reboot_if_diverged(follower, leader, chance=0.4)
         for server, chance in ((leader, 0.6), (follower, 0.25)):
             if server in cluster.faults.hanging_disks and rng.chance(chance):
                 self._complete_some_writes(server)
@@ -138,6 +138,11 @@ class ReignRun:
                 break
         if rng.chance(0.1):
             self.deliver_old_messages(follower)
+
+    def reboot_if_diverged(self, follower: str, leader: str, chance: float) -> None:
+        """Perhaps make a follower forget its commit index, so that it needs a snapshot although its log is longer."""
+        if follower in self.diverged_from(leader) and self.rng.chance(chance):
+            self.cluster.reboot(follower)
 
     def commit(self, leader: str, avoided: Collection[str] = ()) -> bool:
         """Let a leader reach as few followers as it needs to commit its log, and return whether it has committed it."""
