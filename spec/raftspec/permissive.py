@@ -90,6 +90,13 @@ KEEPS_IN_TERM = proposition(
     ),
     [acked],
 )
+ACKNOWLEDGES_ITS_TERM = proposition(
+    "Entries of the Term Are Acknowledged",
+    "A server has acknowledged each entry in its log that is from its current term.",
+    [n, i],
+    implies(all_of(i >= 1, i <= last_index[n], term_of[log[n, i]] == now), i <= acknowledged[n, now]),
+    [log[n, i]],
+)
 LEADERS_KEEP = proposition(
     "Leaders Keep What They Send",
     "The leader of a term counts as having acknowledged all entries that it ever had in that term.",
@@ -119,9 +126,10 @@ own_term = term_of[log[n, i]]
 LEMMAS = (
     lemma(
         "an entry is its leader's",
-        "Up to any entry, a server's log is that of the leader that created the entry.",
+        "Up to any entry, a server's log is that of the entry's leader. It has acknowledged the entries of its term.",
         [j >= 1, j <= i, i <= last_index[n]],
         all_of(elected[own_term], i <= leader_last[own_term], log[n, j] == leader_log[own_term, j]),
+        implies(own_term == now, i <= acknowledged[n, now]),
     ),
     lemma(
         "equal terms mean equal prefixes",
@@ -133,7 +141,7 @@ LEMMAS = (
         "later leaders have a commit",
         "The entries up to a commit are in the logs of its own leader and of all later ones.",
         [committed[t, k], elected[u], t <= u, j >= 1, j <= k],
-        all_of(k <= leader_last[u], leader_log[u, j] == leader_log[t, j]),
+        all_of(k <= leader_last[u], leader_log[u, j] == leader_log[t, j], term_of[leader_log[t, j]] <= t),
     ),
     lemma(
         "a commit has a leader",
@@ -190,6 +198,14 @@ LEMMAS = (
         [],
         all_of(leader_last[u] >= 0, any_of(elected[u], leader_last[u] == 0), implies(elected[u], u >= 1)),
         any_of(acknowledged[p, u] < 1, acknowledged[p, u] <= leader_last[u]),
+    ),
+)
+LEMMAS_WITHOUT_QUORUM_STORES = (
+    lemma(
+        "a leader knows its commits",
+        "Only the leader commits an entry of its term.",
+        [leader[n], committed[t, k], t == now],
+        k <= commit_index[n],
     ),
 )
 LEMMAS_WITH_QUORUM_STORES = (
@@ -260,8 +276,8 @@ def stability_of(name: str, fact: StableFact) -> Proposition:
 
 
 PERMISSIVE = replace(
-    RAFT.extended(add=[SKIP_TERMS, KNOW_ACKNOWLEDGED, KNOW_COMMITTED, KEEPS_IN_TERM]),
-    safety=(*RAFT.safety, *LEMMAS),
+    RAFT.extended(add=[SKIP_TERMS, KNOW_ACKNOWLEDGED, KNOW_COMMITTED, KEEPS_IN_TERM, ACKNOWLEDGES_ITS_TERM]),
+    safety=(*RAFT.safety, *LEMMAS, *LEMMAS_WITHOUT_QUORUM_STORES),
     steps=(*RAFT.steps, *(stability_of(name, fact) for name, fact in FACTS.items())),
 )
 """The specification for any design. It has all of Raft's actions."""
@@ -271,7 +287,7 @@ WITH_QUORUM_STORES = replace(
         add=[QUORUM_STORES, LEADERS_KEEP, NO_CHANGES],
         remove=[CHANGE_CONFIGURATION, LOSE_ENTRIES, *READ_ACTIONS, "Leaders Know Their Commits"],
     ),
-    safety=(*PERMISSIVE.safety, *LEMMAS_WITH_QUORUM_STORES),
+    safety=(*RAFT.safety, *LEMMAS, *LEMMAS_WITH_QUORUM_STORES),
 )
 """The specification for a design without reads, membership changes and postponed writes.
 

@@ -16,7 +16,7 @@ from raftproof.proving.safety.extensions import require_valid
 from raftspec import raft
 from raftspec.extension import READ_ACTIONS, removed_features
 from raftspec.logic import Specification
-from raftspec.permissive import PERMISSIVE, WITH_QUORUM_STORES
+from raftspec.permissive import KNOW_COMMITTED, PERMISSIVE, WITH_QUORUM_STORES
 from raftspec.proof import RAFT
 
 ACTIONS_OF = {
@@ -101,7 +101,7 @@ def without_features(specification: Specification, features: Collection[Feature]
     """Return a specification without the actions of some features. It has no behaviour that the given one lacks."""
     names = [action.name for feature in features for action in ACTIONS_OF.get(feature, ())]
     unneeded = list(filter(specification.has_action, names))
-    if Feature.READS in features:
+    if Feature.READS in features and not specification.has_action(KNOW_COMMITTED.name):  # which has a lemma about it
         unneeded += [invariant.name for invariant in specification.invariants if invariant.name == INVARIANT_FOR_READS]
     return specification.extended(remove=unneeded) if unneeded else specification
 

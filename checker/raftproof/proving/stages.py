@@ -215,6 +215,9 @@ class RulesStage(ProofStage):
         require_provable(design)
         super().__init__(subject, list(theorems))
         self._prove_theorem = partial(PROVERS_OF_RULES[subject], design, options)
+        self._is_first_try = subject == "code" and may_be_permissive(design)
+        if self._is_first_try:
+            self._prove_theorem = partial(self._prove_theorem, is_first_try=True)
         self._design = design
         self._results: list[code.CodeOutcome] = []
         self.suspects: Sequence[str] = ()
@@ -279,7 +282,7 @@ class RulesStage(ProofStage):
         may_be_allowed = result.verdict == "deviates" or (
             result.verdict == "inconclusive" and not result.is_unsupported
         )
-        if self.subject == "code" and may_be_allowed and may_be_permissive(self._design):
+        if self._is_first_try and may_be_allowed:
             raise LeavesRaft
         insort(self._results, result, key=lambda done: self.theorems.index(done.outcome.name))
         self.outcomes = self.proof.outcomes

@@ -66,7 +66,7 @@ def prove_code(
 
     This function is not thread-safe. To prove that Raft's specification itself is safe, use `prove_raft`. If the class
     does not refine that specification, this function tries the permissive one, unless the class has its own
-    `specification`. It first proves either of these safe, because refining an unsafe specification would mean nothing.
+    `specification`. It also proves either of these safe, because refining an unsafe specification would mean nothing.
     For each feature in the class's `omits`, it proves that no step serves that feature.
 
     `raftproof docs tutorials/prove` lists the supported Python. In these places, the proof asks for more than CPython:
@@ -130,8 +130,12 @@ def proof_of(
 ) -> CodeProof:
     specification = specification_of(design)
     names = theorem_names(design)
-    results = tuple(map(CodeOutcome, prove_specification(None, specification).outcomes)) if specification.base else ()
     stage = RulesStage("code", names, design, options or CodeOptions())
+    if design.is_permissive:  # that specification is known to be safe, so a failure is in the code
+        prove_quietly(stage, progress, tasks)
+    results: tuple[CodeOutcome, ...] = ()
+    if specification.base and not stage.has_failed:
+        results = tuple(map(CodeOutcome, prove_specification(None, specification).outcomes))
     if all(result.is_positive for result in results):
         prove_quietly(stage, progress, tasks)
     proof = CodeProof(

@@ -1,13 +1,13 @@
 """Guesses what a design's own fields and messages mean. This need not be trusted, because each guess is proved.
 
-A guess is a stable fact or a comparison whose holes are filled with fields, under at most one condition. All such
+A guess is a stable fact or a comparison whose holes are filled with fields, under at most two conditions. All such
 guesses are listed, and random runs on CPython delete the false ones.
 """
 
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
-from itertools import chain, permutations, product
+from itertools import chain, combinations, permutations, product
 from operator import attrgetter
 from types import NoneType
 from typing import Any, NamedTuple
@@ -40,13 +40,17 @@ STEPS = 400
 class Guess(NamedTuple):
     """A claim about all states or sent messages of the class `owner`: the `fact` is true of its fields `arguments`.
 
-    The claim says nothing if one of these fields is None, or if the two names in `when` have different values.
+    The claim says nothing if one of these fields is None, or if the names of a pair in `when` have different values.
     """
 
     owner: str
-    when: tuple[str, ...]
+    when: tuple[tuple[str, str], ...]
     fact: str
     arguments: tuple[str, ...]
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        return (*chain.from_iterable(self.when), *self.arguments)
 
     def arguments_of(self, sort: Sort) -> list[str]:
         holes = FACTS[self.fact].holes if self.fact in FACTS else ()
@@ -59,7 +63,8 @@ class Guess(NamedTuple):
         else:
             fact = FACTS[self.fact]
             claim = fact.words.format_map({hole.name: name for hole, name in zip(fact.holes, names, strict=True)})
-        return f"in each {self.owner}{f' with `{" == ".join(self.when)}`' if self.when else ''}, {claim}"
+        conditions = " and ".join(f"`{one} == {other}`" for one, other in self.when)
+        return f"in each {self.owner}{f' with {conditions}' if conditions else ''}, {claim}"
 
 
 class Guesses(NamedTuple):
@@ -72,9 +77,24 @@ class Guesses(NamedTuple):
     needed: tuple[Guess, ...] = ()
     dropped: tuple[Guess, ...] = ()
 
+    @property
+    def spare(self) -> list[Guess]:
+        """The open guesses that are not needed so far, apart from those that follow from one with fewer conditions."""
+        known = set(self.open)
+        return [
+            guess
+            for guess in self.open
+            if guess not in self.needed
+            and not any(
+                guess._replace(when=fewer) in known
+                for size in range(len(guess.when))
+                for fewer in combinations(guess.when, size)
+            )
+        ]
+
     def needing(self, new: list[Guess]) -> Guesses:
         # Comparisons cost little, and a proof of a fact mostly needs those about its fields.
-        named = {(guess.owner, name) for guess in new for name in (*guess.when, *guess.arguments)}
+        named = {(guess.owner, name) for guess in new for name in guess.names}
         implied = [
             guess
             for guess in self.open
@@ -95,10 +115,11 @@ def candidates(cls: type) -> Iterator[Guess]:
     inherited = field_types(core_class(cls)) if core_class(cls) is not cls else {}
     own = [name for name in types if name not in inherited]
     numbers = [name for name in own if types[name] == {int}]
-    conditions = [(name, value) for name in types if types[name] == {bool} for value in ("True", "False")]
+    flags = [(name, value) for name in types if types[name] == {bool} for value in ("True", "False")]
+    term = "current_term" if issubclass(cls, core.ServerState) else "term"
+    equalities = [(name, term) for name in numbers if term in types and name != term]
     if issubclass(cls, core.ServerState):
         usual = STATE_FIELDS
-        conditions += [(name, "current_term") for name in numbers]
     else:
         usual = {raft.SERVER: ["sender", "receiver"]} | {
             sort: [name for name in inherited if name.endswith(endings)]
@@ -109,9 +130,13 @@ def candidates(cls: type) -> Iterator[Guess]:
     ]
     for name, fact in FACTS.items():
         shapes += [(name, names) for names in product(*([*usual[hole.sort], *numbers] for hole in fact.holes))]
-    for when, (name, arguments) in product(((), *conditions), shapes):
-        is_respelled = bool(when) and when[1] in arguments  # the condition says that two names are the same
-        if not ({*when, *arguments}.isdisjoint(own) or is_respelled):
+    conditions = [(), *((one,) for one in (*flags, *equalities)), *product(flags, equalities)]
+    for when, (name, arguments) in product(conditions, shapes):
+        # Under a condition that a field equals the term, the two names would give the same guess twice.
+        is_respelled = any(other == term and one in arguments for one, other in when)
+        # Such a condition makes the term stand for that field, whereas an own flag may stand for anything.
+        implied = [one for one, other in when if other != term or (term in arguments and name != AT_MOST)]
+        if not (is_respelled or {*arguments, *implied}.isdisjoint(own)):
             yield Guess(cls.__qualname__, when, name, arguments)
 
 
@@ -156,7 +181,7 @@ class History:
         is_about_no_entry = any(
             values[name] is not None and values[name] < 1 for name in guess.arguments_of(raft.INDEX)
         )
-        if None in arguments or is_about_no_entry or len({values[name] for name in guess.when}) > 1:
+        if None in arguments or is_about_no_entry or any(values[one] != values[other] for one, other in guess.when):
             return None
         return self.facts[guess.fact](*arguments)
 

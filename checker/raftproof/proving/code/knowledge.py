@@ -27,8 +27,10 @@ from raftproof.proving.interpreter.path import Effort, path
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, as_z3, implies
 from raftproof.proving.interpreter.values import Items, RecordValue, Value, cases
 from raftspec import raft
+from raftspec.extension import added
 from raftspec.logic import ForAll
-from raftspec.permissive import FACTS, LEMMAS, LEMMAS_WITH_QUORUM_STORES
+from raftspec.permissive import FACTS
+from raftspec.proof import RAFT
 
 OUR_PACKAGES = ("raftimpl.", "raftspec.")
 
@@ -60,7 +62,7 @@ class Claim(NamedTuple):
         if self.guess.fact == AT_MOST or not FACTS[self.guess.fact].names_a_commit:
             return []
         owner = "state" if self.is_of_state else "message"  # a path has at most one of each
-        name = "/".join((owner, *self.guess.when, self.guess.fact, *self.guess.arguments)).replace(" ", "_")
+        name = "/".join((owner, self.guess.fact, *self.guess.names)).replace(" ", "_")
         return [Commit(z3.Int(f"term_of_commit.{name}"), z3.Int(f"index_of_commit.{name}"))]
 
     def numbers(self, name: str) -> list[tuple[Term, Term]]:
@@ -70,7 +72,7 @@ class Claim(NamedTuple):
     def formula(self, spec: SpecState, commits: Iterable[Commit]) -> Term:
         """Return that the claim is true in `spec`, and that any commit which it is about is one of `commits`."""
         guess = self.guess
-        applies = not guess.when or equal(*(self.values[name] for name in guess.when))
+        applies = all_of(*(equal(self.values[one], self.values[other]) for one, other in guess.when))
         conditions = []
         for arguments in product(*map(self.numbers, guess.arguments)):
             numbers = [number for _, number in arguments]
@@ -92,9 +94,7 @@ def claims_about(record: RecordValue, guesses: Iterable[Guess], **servers: Term)
         return reduce(Interpreter().attribute, name.split("."), record)
 
     about = (guess for guess in guesses if guess.owner == record.cls.__qualname__)
-    return [
-        Claim(guess, {name: value(name) for name in (*guess.when, *guess.arguments)}, not servers) for guess in about
-    ]
+    return [Claim(guess, {name: value(name) for name in guess.names}, not servers) for guess in about]
 
 
 class Knowledge:
@@ -124,7 +124,7 @@ class Knowledge:
     @cached_property
     def _spare(self) -> list[Claim]:
         """The claims that no proof has needed so far."""
-        return self._claims([guess for guess in self._guesses.open if guess not in self._guesses.needed])
+        return self._claims(self._guesses.spare)
 
     @property
     def is_changed(self) -> bool:
@@ -204,10 +204,7 @@ class Knowledge:
         pools = {
             sort: list({as_z3(term).get_id(): as_z3(term) for term in terms}.values()) for sort, terms in values.items()
         }
-        proved = TARGET.get().specification.safety
-        lemmas = [
-            lemma.formula for lemma in (*LEMMAS, *LEMMAS_WITH_QUORUM_STORES) if any(lemma is one for one in proved)
-        ]
+        lemmas = [lemma.formula for lemma in added(TARGET.get().specification.safety, RAFT.safety)]
         return all_of(*(instance for lemma in lemmas for instance in self._instances(lemma, pools, commits)))
 
     def _instances(self, lemma: Any, pools: dict[Any, list[Term]], commits: list[Commit]) -> Iterator[Term]:

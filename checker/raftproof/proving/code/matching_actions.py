@@ -157,6 +157,8 @@ class StepExplanation:
             known = spec.match_index(n, SENDER)
             has_advanced = all_of(length(after.match_index) > SENDER, by_server(after.match_index, SENDER) > known)
             counts = any_of(has_advanced, all_of(response.index > known, commit > spec.commit_index(n)))
+            if TARGET.get().is_permissive:  # KnowAcknowledged explains any other match index
+                counts = all_of(counts, response.success, response.index > known)
             self._take("HandleAcknowledgement", counts, p=SENDER, i=response.index, u=response.term)
         if path.fork(last_index(after.log) > spec.last):
             self.appended = first_of(backwards(after.log.entries.parts))

@@ -73,7 +73,7 @@ class PermissiveActions(DesignActions):
             counts = self._is_received and length(after.match_index) > SENDER
         else:  # a leader that is being removed steps down as it commits, and forgets its match indexes
             index = spec.acknowledged(SENDER, spec.term)
-            counts = is_own_message(self._input.cls) and all_of(spec.leader(spec.n), self._rises)
+            counts = self._is_received and all_of(spec.leader(spec.n), self._rises)
         if path.fork(all_of(counts, index > spec.match_index(spec.n, SENDER))):
             self._take_now(KNOW_ACKNOWLEDGED, p=SENDER, i=index)
 

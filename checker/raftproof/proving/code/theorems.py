@@ -310,9 +310,12 @@ def results_in_turn(
                 break
 
 
-def prove_theorem(design: Description, options: CodeOptions, name: str, guesses: Guesses = NO_GUESSES) -> CodeOutcome:
+def prove_theorem(
+    design: Description, options: CodeOptions, name: str, guesses: Guesses = NO_GUESSES, is_first_try: bool = False
+) -> CodeOutcome:
+    """Prove one theorem. A first try ends at its first open goal, because the permissive specification comes next."""
     if name != APPLIES_A_WRITE.name:
-        return attempt_theorem((THEOREMS | about_own_messages(design))[name], design, options, guesses)
+        return attempt_theorem((THEOREMS | about_own_messages(design))[name], design, options, guesses, is_first_try)
     result = attempt_theorem(APPLIES_A_WRITE, design, options, guesses)  # for the proposal, which all theorems share
     if not applies_a_write(design):
         result.outcome = replace(result.outcome, verdict="vacuous", detail=NO_WRITE)
@@ -320,12 +323,16 @@ def prove_theorem(design: Description, options: CodeOptions, name: str, guesses:
 
 
 def attempt_theorem(
-    theorem: CodeTheorem, design: Description, options: CodeOptions, guesses: Guesses = NO_GUESSES
+    theorem: CodeTheorem,
+    design: Description,
+    options: CodeOptions,
+    guesses: Guesses = NO_GUESSES,
+    is_first_try: bool = False,
 ) -> CodeOutcome:
     name = theorem.name
     started = time.perf_counter()
     path.reset(options.seed)
-    attempt = Attempt(SymbolicStep(design, guesses), options.compare)
+    attempt = Attempt(SymbolicStep(design, guesses), options.compare, is_first_try)
     with deep_recursion(), without_z3_argument_checks(), recording(name):
         copy_context().run(attempt.prove, theorem)
     verdict: Verdict = "inconclusive" if attempt.inconclusive_reasons else "proved"
@@ -376,6 +383,7 @@ class Attempt:
 
     seen: SymbolicStep
     compares: bool
+    is_first_try: bool = False
     paths: int = 0
     examples: int = 0
     inconclusive_reasons: list[str] = field(default_factory=list)
@@ -393,7 +401,7 @@ class Attempt:
                 for _ in path.explore(partial(self._run, part)):
                     self._judge_path()
                     is_decided = self.refutation and (self.seen.design.is_permissive or not self.refutation.rests_on)
-                    if is_decided or len(self.inconclusive_reasons) >= MAX_OPEN_PATHS:
+                    if is_decided or len(self.inconclusive_reasons) >= (1 if self.is_first_try else MAX_OPEN_PATHS):
                         return
             if self.paths and not (self.examples or self.inconclusive_reasons or self._has_example(theorem)):
                 self.inconclusive_reasons.append("no path is possible: the assumptions contradict each other")
@@ -425,7 +433,7 @@ class Attempt:
             kind = "flexible" if quorums.elects is None else "weighted"
             self.extensions[f"{kind} quorums: {quorums.text}"] = None
         needed = self.seen.guesses.needed
-        bound = {(guess.owner, name) for guess in needed for name in (*guess.when, *guess.arguments)}
+        bound = {(guess.owner, name) for guess in needed for name in guess.names}
         for cls in (*chain.from_iterable(classes.values()), *own_messages(self.seen.design)):
             for name, hint in custom_types(cls).items():
                 if (cls.__qualname__, name) not in bound:
@@ -454,7 +462,8 @@ class Attempt:
         self.added_actions.update(self.seen.added_actions)
         if path.goals:
             goals = list(path.goals)
-            self.refutation = refutation(self.seen, goals) or self.refutation
+            if not self.is_first_try or any(goal.kind == "support" for goal in goals):
+                self.refutation = refutation(self.seen, goals) or self.refutation
             self.inconclusive_reasons.append(unproved_text(goals))
         elif self.compares and self.seen.before and not path.proves(False, Effort.QUICK):
             self._compare_path()

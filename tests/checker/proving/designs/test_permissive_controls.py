@@ -8,7 +8,7 @@ from raftproof.checking.raft.mutants import MUTANTS
 from raftproof.common.tasks import Tasks
 from raftproof.proving.api.code import prove_quietly
 from raftproof.proving.code.guesses import guesses_about
-from raftproof.proving.code.theorems import CodeOptions
+from raftproof.proving.code.theorems import CodeOptions, prove_theorem
 from raftproof.proving.safety.counterexamples import LARGE, SMALL, find_counterexample
 from raftproof.proving.safety.induction import prove_specification
 from raftproof.proving.safety.obligations import Obligation, obligations
@@ -18,7 +18,7 @@ from raftspec.logic import all_of, free_variables, proposition
 from raftspec.raft import LOSE_ENTRIES, acknowledged, elected, i, leader_last, u, w
 from tests.checker.proving.code.test_theorems import THEOREM_OF
 from tests.checker.proving.designs import plain_designs as plain
-from tests.checker.proving.designs.test_permissive import HEARTBEAT, permissive, proof_of
+from tests.checker.proving.designs.test_permissive import HEARTBEAT, permissive
 from tests.support.sizes import sized
 
 BROKEN_BY = {
@@ -71,7 +71,9 @@ def test_a_commit_before_the_leaders_breaks_reads_and_postponed_writes() -> None
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("lemma", sized(p.LEMMAS[:2], p.LEMMAS), ids=lambda lemma: lemma.name)
+@pytest.mark.parametrize(
+    "lemma", sized(p.LEMMAS[:2], (*p.LEMMAS, *p.LEMMAS_WITHOUT_QUORUM_STORES)), ids=lambda lemma: lemma.name
+)
 def test_a_lemma_without_its_premises_is_false(lemma) -> None:
     body = lemma.formula.body
     premise, conclusion = body.operands
@@ -115,4 +117,8 @@ def test_a_design_needs_its_facts(facts: list[str], rules, theorem: str) -> None
 @pytest.mark.slow
 @pytest.mark.parametrize("name", sized(["compact-uncommitted"], THEOREM_OF))
 def test_no_unsafe_mutant_refines_the_permissive_specification(name: str) -> None:
-    assert proof_of(permissive(MUTANTS[name].variant), THEOREM_OF[name]).verdict != "proved"
+    design = permissive(MUTANTS[name].variant)
+    guesses = guesses_about(design)
+    while (result := prove_theorem(design, CodeOptions(), THEOREM_OF[name], guesses, is_first_try=True)).revision:
+        guesses = result.revision
+    assert result.verdict != "proved"
