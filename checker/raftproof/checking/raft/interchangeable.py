@@ -39,10 +39,12 @@ def with_groups(system: System, groups: Iterable[list[int]]) -> System:
 def interchangeable_servers(bounds: Bounds, design: Description) -> list[list[int]]:
     """Divide the servers into groups within which the rules seem to treat them alike.
 
+    >>> from raftimpl.core import Raft
+    >>> from raftimpl.description import describe
     >>> class LastNeverLeads(Raft):
     ...     def may_campaign(self, state):
     ...         return state.id != 2
-    >>> interchangeable_servers(Bounds(servers=3), LastNeverLeads)
+    >>> interchangeable_servers(Bounds(servers=3), describe(LastNeverLeads))
     [[0, 1], [2]]
     """
     alike = alike_pairs(bounds, design)
