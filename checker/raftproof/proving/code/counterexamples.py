@@ -14,7 +14,7 @@ import z3
 from raftimpl.core import types as core
 from raftimpl.core.checks import require_invariants
 from raftimpl.core.raft import Raft, persisted
-from raftimpl.design import DesignDisk, DesignPersist, named_values, with_own
+from raftimpl.design import Design, DesignDisk, DesignPersist, named_values, with_own
 from raftimpl.features import Refusals
 from raftproof.common.verdict import Verdict
 from raftproof.proving.code import lemmas
@@ -396,7 +396,7 @@ def blamed_place(replay: StepReplay) -> SourceLine:
     The best guess is where an overridden method first returned a different result than `Raft`'s own method would. The
     fallbacks are another overridden method, and then the innermost handler.
     """
-    own = tuple(f"{cls.__name__}." for cls in Refusals.__mro__)
+    own = tuple(f"{cls.__name__}." for cls in (*Refusals.__mro__, Design))
     changed = [call for call in replay.calls if not call.place.function.startswith(own)]
     for name in () if changed else MEMBERSHIP_QUERIES:  # a step lemma may concern a method that only the driver calls
         code = getattr(getattr(replay.rules, name, None), "__code__", None)

@@ -22,7 +22,7 @@ UNKNOWN_COMMIT = (
     "reason why they are committed"
 )
 WITHOUT_QUORUM_STORES = (
-    ". A server may commit before its leader does only if the design omits reads, membership changes and postponed "
+    ". If it is meant to commit before its leader does, the design must omit reads, membership changes and postponed "
     "writes"
 )
 

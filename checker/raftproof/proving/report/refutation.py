@@ -25,7 +25,7 @@ def advice_blocks(subject: str, found: Refutation, check_options: list[str]) -> 
     elif found.rests_on:
         advice = (
             f"The step depends on {' and '.join(found.rests_on)}. The proof has found no invariant that rules out such "
-            "values, but no cluster may reach them. To search for a real bug:"
+            "values, but perhaps no cluster reaches them. To search for a real bug:"
         )
     elif subject == "liveness":
         advice = "The proof needs this lemma, but the cluster may still make progress. To search for a liveness bug:"
