@@ -75,7 +75,7 @@ def deliver_late(run: ReignRun, leader: str) -> None:
             overtake(run, leader, follower, run.rng.one_of((AppendEntries, AppendEntriesResponse)))
 
 
-def overtake(run: ReignRun, leader: str, follower: str, slow_type: type[Message]) -> None:
+def overtake(run: ReignRun, leader: str, follower: str, slow_type: type) -> None:
     """Delay the next message of a type between a leader and a follower, until older and newer ones have overtaken it.
 
     The older ones are those that were lost so far, or have arrived before. They may bring the follower to the state
