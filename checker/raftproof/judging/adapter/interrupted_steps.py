@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from raftproof.judging.adapter.record import Executed
 from raftproof.oracle.errors import MalformedStepError
-from raftproof.oracle.trace_format import LogChange, StepEvent, TracedEntry, TraceState, TraceStep
+from raftproof.oracle.trace_format import LogChange, Role, StepEvent, TracedEntry, TraceState, TraceStep
 
 Log = tuple[TracedEntry, ...]
 
@@ -53,7 +53,7 @@ class InterruptedStep(NamedTuple):
             return [replace(step, lost_write=False, answers=()) for step in self.steps], start
         if not has_written or disk == old:
             return [], replace(start, log=change_of(old.log, started.log))
-        role = "candidate" if disk.term > old.term and disk.vote == start.server else "follower"
+        role: Role = "candidate" if disk.term > old.term and disk.vote == start.server else "follower"
         state = TraceState(disk.term, disk.vote, role, self.before.commit, len(disk.log))
         event: StepEvent = "start" if self.steps[0].event == "start" else "other"
         partial = TraceStep(start.server, event, state, log=change_of(old.log, disk.log))
