@@ -49,9 +49,9 @@ def test_a_subclass_may_serve_a_feature_again() -> None:
 
 @pytest.mark.parametrize("omits", ["reads", ("read",), 3])
 def test_an_invalid_declaration_names_the_features(omits: object) -> None:
-    with pytest.raises(TypeError, match="in Mine: expected a tuple, .* with some of 'reads', 'snapshots'"):
+    with pytest.raises(TypeError, match=r"in Mine: expected a tuple, .* with some of 'reads', 'snapshots'"):
         type("Mine", (Design,), {"omits": omits})
-    with pytest.raises(UsageError, match="in Mine: expected a tuple, .* with some of 'reads', 'snapshots'"):
+    with pytest.raises(UsageError, match=r"in Mine: expected a tuple, .* with some of 'reads', 'snapshots'"):
         check_raft(**SMALL, rules=type("Mine", (Raft,), {"omits": omits}))
 
 
