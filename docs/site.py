@@ -26,7 +26,7 @@ from raftserver.cli.catalogue import RAFTSERVER
 
 PICTURE = re.compile(r'<picture>\s*<source [^>]* srcset="(.*?)">\s*<img src="(.*?)"(.*?)>\s*</picture>')
 BEHAVIOUR = re.compile(r"```sh\nraftproof (explorer [^`]*--html) (\S+)\n```\n\n```text\n[^`]*```")
-SOURCE_FILE = re.compile(r"\]\(\.\./\.\./((?:examples|impl)/[^)]+)\)")
+SOURCE_FILE = re.compile(r"\]\(\.\./\.\./((?:examples|impl|spec(?!/raftspec/raft\.py))/[^)]+)\)")
 SPECIFICATION_SOURCE = "](../../spec/raftspec/raft.py)"
 FRAME = '<iframe class="behaviour" src="{0}" title="{1}"></iframe>\n<p><a href="{0}">Open it in its own window</a></p>'
 USE = re.compile(r"(?P<text>### (?:Check|Prove|Judge)\n.*?)(?P<example>```sh\n.*?```text\n.*?```\n)", re.DOTALL)
