@@ -209,7 +209,7 @@ def test_in_json_they_are_refused_however_many_they_are(levels: int) -> None:
 
 NOT_SUPPORTED = [
     ("Maintenance/Downgrade", rpc.DowngradeRequest(), "raftproof: not supported: downgrading a cluster"),
-    ("Maintenance/Alarm", rpc.AlarmRequest(action=1), "raftproof: not supported: other alarms than NOSPACE"),
+    ("Maintenance/Alarm", rpc.AlarmRequest(action=1, alarm=2), "raftproof: not supported: other alarms than NOSPACE"),
 ]
 
 

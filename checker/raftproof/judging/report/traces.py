@@ -11,7 +11,7 @@ from raftproof.judging.trace.statistics import EtcdTraceDetails, TraceDetails
 NOT_COVERED = "liveness, and any behaviour that this trace does not record"
 
 OUTSIDE_THE_PROOF_MEANS = (
-    "This trace shows no harm from the deviations outside our safety proof, but a longer one may violate a property. "
+    "This trace shows no harm from the deviations outside our safety proof, but a longer one may. "
     "To accept such a deviation, pass its exact name to --allow."
 )
 

@@ -69,7 +69,7 @@ def provers(monkeypatch: pytest.MonkeyPatch) -> FakeProvers:
     monkeypatch.setattr(Theorem, "prove", lambda theorem: fake.outcome(theorem.name))
     monkeypatch.setattr("raftproof.proving.stages.prove_specification", fake.prove_specification)
     monkeypatch.setattr("raftproof.proving.code.theorems.results_in_turn", fake.results_in_turn)
-    monkeypatch.setattr("raftproof.cli.prove.command.find_suspects", lambda *_: fake.suspects)
+    monkeypatch.setattr("raftproof.cli.prove.running.find_suspects", lambda *_: fake.suspects)
     return fake
 
 

@@ -179,7 +179,7 @@ def test_the_verdict_says_what_never_happens(
     """Only the two theorems about vacuity are attempted, because the others take minutes."""
     monkeypatch.setattr("raftproof.proving.safety.induction.theorems", lambda _: ())
     monkeypatch.setattr("raftproof.proving.code.theorems.THEOREMS", {})
-    monkeypatch.setattr("raftproof.cli.prove.command.find_suspects", lambda *_: [])
+    monkeypatch.setattr("raftproof.cli.prove.running.find_suspects", lambda *_: [])
     assert main(["prove", "code", "--rules", f"{__name__}:{rules.__name__}", "--workers", "1"]) == exit_code
     assert words in " ".join(capsys.readouterr().out.split())
 

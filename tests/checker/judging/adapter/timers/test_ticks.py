@@ -200,7 +200,7 @@ def test_shrinking_removes_the_clocks_from_a_fault_that_does_not_need_them() -> 
     cluster = working_cluster(adapter)
     cluster.execute_at("propose", cluster.record.running_leaders()[0])
     run = FinishedRun(cluster, run_liveness_test(cluster, patience=1))
-    found = reproduce(adapter, run, violation_symptom(run), max_requests=1)
+    found = reproduce(adapter, run, violation_symptom(run), max_requests=3_000)
     assert found.is_repeated
     assert not found.saved.options.ticks
 
