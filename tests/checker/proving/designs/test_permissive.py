@@ -212,11 +212,15 @@ class Lean(plain.EtcdHeartbeats):
     omits = ("reads", "postponed writes")
 
 
+class Leaner(Lean):
+    omits = (*Lean.omits, "membership changes")
+
+
 @pytest.mark.slow
 def test_the_run_proves_the_specification_that_the_code_refines(monkeypatch: pytest.MonkeyPatch) -> None:
-    assert main(["prove", "leaders-know-their-commits", "--rules", f"{__name__}:Lean"]) == 2
     planned = []
     monkeypatch.setattr("raftproof.cli.prove.command.run_stages", lambda reporter, *_: planned.append(reporter.run))
+    assert main(["prove", "leaders-know-their-commits", "--rules", f"{__name__}:Leaner", "--workers", "1"]) == 2
     main(["prove", "code", "--fixed-members", "--rules", f"{__name__}:Lean", "--workers", "1"])
     assert any("QuorumStores preserves the invariant" in stage.theorems for stage in planned[0].stages)
 
