@@ -66,6 +66,7 @@ class Divergences:
         self._members_before: WrongMembers | None = None
         """The wrong members of the current step's server before that step, which may have corrected them."""
         self._wrong_snapshots: dict[tuple[str, msg.TraceConfiguration | None], Deviation] = {}
+        """The wrong members that a server has had. Its snapshot may keep them after a later entry has corrected it."""
         self._wrong_entries: dict[str, WrongEntry] = {}
         self._wrong_votes: dict[str, WrongVote] = {}
 
@@ -90,9 +91,13 @@ class Divergences:
         violation = named_for(difference - before.difference if before else difference, mismatch)
         sequence.deviate(violation)
         guard = guard_of(violation).name
-        if type(step.message) is msg.InstallSnapshot:
-            self._deviations.note_origin(guard, self._wrong_snapshots.get((step.message.sender, reported)))
-        self.members[step.server] = WrongMembers(reported, difference, self._deviations.root_of(guard))
+        if step.event != "start":
+            source = step.message.sender if type(step.message) is msg.InstallSnapshot else step.server
+            self._deviations.note_origin(guard, self._wrong_snapshots.get((source, reported)))
+        root = self._deviations.root_of(guard)
+        self.members[step.server] = WrongMembers(reported, difference, root)
+        if root and step.event == "start":
+            self._wrong_snapshots[step.server, reported] = root
 
     def begin_step(self, server: str) -> None:
         self._members_before = self.members.get(server)
@@ -109,8 +114,11 @@ class Divergences:
         for guard in deviations.false_guards:
             self.trace_to_members(guard.name, step.server, partial(self._is_legal, guard.name, before, step, after))
         for sent in step.sends:
-            if type(sent) is msg.InstallSnapshot and (root := deviations.root_of("snapshot-of-other-members")):
-                self._wrong_snapshots[step.server, sent.configuration] = root
+            if type(sent) is msg.InstallSnapshot:
+                key = step.server, sent.configuration
+                deviations.note_origin("snapshot-of-other-members", self._wrong_snapshots.get(key))
+                if root := deviations.root_of("snapshot-of-other-members"):
+                    self._wrong_snapshots[key] = root
         self._trace_entries(step, after)
         self._trace_votes(before, step, after)
 

@@ -278,10 +278,11 @@ def test_a_torn_vote_is_the_cause_of_its_damage_and_is_not_called_harmless(tmp_p
 @pytest.mark.parametrize(
     "name", sized(["restart-forgets-the-members-of-the-snapshot"], plus=["snapshot-stores-uncommitted-members"])
 )
-def test_a_bug_in_the_members_gives_at_most_three_findings(name: str, tmp_path: Path) -> None:
+def test_a_bug_in_the_members_gives_at_most_three_findings_and_a_stall(name: str, tmp_path: Path) -> None:
     with building():
         adapter = MISTAKES[name].wrong.build(tmp_path)
     judgement = discover(
         lambda seed: judge_adapter(adapter, effort=0.02, seed=seed, workers=1), lambda one: one.findings
     )
-    assert len(judgement.findings) <= 3, str(judgement)
+    stalls = sum(finding.kind == "stall" for finding in judgement.findings)  # never merged with a safety violation
+    assert (len(judgement.findings) - stalls <= 3, stalls <= 1) == (True, True), str(judgement)
