@@ -515,7 +515,7 @@ def test_a_report_lets_the_reader_choose_a_finding_and_its_steps(page: Page, tmp
     expect(page.locator("#steps [aria-current]")).to_contain_text("server 1 becomes leader of term 2")
     expect(page.locator("#servers .role", has_text="leader")).to_have_count(2)
     page.locator(".contents a").last.click()
-    expect(page.locator("[data-finding]:visible h2")).to_contain_text("Unsafe deviation: UpdateTerm.vote")
+    expect(page.locator("[data-finding]:visible h2")).to_contain_text("Deviation outside the proof: UpdateTerm.vote")
     expect(page.locator("#position-text")).to_have_text("After step 3 of 3")
     page.keyboard.press("ArrowLeft")
     expect(page.locator("#position-text")).to_have_text("After step 2 of 3")

@@ -212,7 +212,7 @@ def test_a_server_uses_the_rules_only_as_the_proof_does() -> None:
     used = {node.attr for node in nodes if isinstance(node, ast.Attribute) and ast.unparse(node.value).endswith("raft")}
     options = {"max_append_entries", "max_append_bytes", "__name__"}  # reading these runs no rule
     assert used - options == {"start", "step", "first_configuration", "may_write_last", *MEMBERSHIP_QUERIES}
-    (made,) = (node for node in nodes if isinstance(node, ast.Call) and ast.unparse(node.func) == "parts.raft")
+    (made,) = (node for node in nodes if isinstance(node, ast.Call) and ast.unparse(node.func) == "design.rules")
     shape = made_with(lambda *positional, **keywords: (len(positional), list(keywords)), **OPTIONS)
     assert (len(made.args), [each.arg for each in made.keywords]) == shape
 

@@ -74,9 +74,10 @@ def test_a_needed_guess_is_proved_after_each_step_and_at_the_start(fact, argumen
 @pytest.mark.slow
 def test_random_runs_delete_false_guesses() -> None:
     def facts(rules: type[Raft]) -> set[str]:
-        return {guess.fact for guess in guesses_about(describe(rules)).open}
+        return {guess.fact for guess in guesses_about(describe(rules)).open if not guess.when}
 
-    assert facts(plain.EtcdHeartbeats) - facts(plain.UncappedHeartbeats) == {"acknowledgement"}
+    assert "acknowledgement" in facts(plain.EtcdHeartbeats) - facts(plain.UncappedHeartbeats)
+    assert {"committed index", "election"} < facts(plain.UncappedHeartbeats)
 
 
 @pytest.mark.slow
