@@ -27,7 +27,7 @@ unexport PYTHONDONTWRITEBYTECODE
 WORKERS = $$($(BIN)/python -c 'from raftproof.common.capacity import default_workers; print(default_workers())')
 compile = $(BIN)/python -m compileall -qq -j $(WORKERS) -x /tests/ $(1) || true
 
-.PHONY: run install test test-external soak coverage kubernetes lint lint-pages bench docs release try-oldest lock proto clean
+.PHONY: run install test test-external soak coverage kubernetes lint lint-pages bench docs release release-files try-oldest lock proto clean
 
 run: install
 	@$(BIN)/raftproof demo
@@ -78,7 +78,7 @@ RELEASE_TEST := SOAK=1 EXAMPLES_PYTHON="$(CURDIR)/build/release/bin/python" $(BI
 
 # `build` makes each wheel from its sdist. The library is tried first, while the tools' dependencies are still absent.
 # Then come the tools and their tutorials, without raftserver, and last the server with its own.
-release: $(VENV)/installed-dev
+release-files: $(VENV)/installed-dev
 	rm -rf dist build/release
 	for project in spec impl . server; do $(BIN)/python -m build --no-isolation --outdir dist $$project || exit; done
 	$(BIN)/python tests/system/release_files.py
@@ -93,6 +93,8 @@ release: $(VENV)/installed-dev
 	$(RELEASE_INSTALL) "$$(echo dist/raftproof-*.whl)[explorer]" "$$(echo dist/raftserver-*.whl)[all]"
 	$(RELEASE_TEST) tests/structure/test_examples.py -k run.md
 	$(RELEASE_TEST) tests/checker/checking/explorer/test_browser.py -k test_elect_commit
+
+release: release-files
 	$(MAKE) --no-print-directory try-oldest
 
 # A few tests that use each dependency, with the wheels in dist/, on the oldest Python and the oldest dependencies.

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.checker.cli.test_cli import run
+from tests.support.sizes import sized
 
 pytestmark = pytest.mark.slow
 
@@ -45,7 +46,7 @@ def block_in(report: str) -> str:
     return re.search(r"^    omits = .*?^    }\n", report, re.MULTILINE | re.DOTALL)[0]
 
 
-@pytest.mark.parametrize("options", [BOUNDS, ["--exploration", "flow control"]], ids=["bounds", "suite"])
+@pytest.mark.parametrize("options", sized([BOUNDS], plus=[["--exploration", "flow control"]]), ids=" ".join)
 def test_the_second_run_holds(options: list[str], tmp_path: Path, capsys) -> None:
     name = f"surveyed_{len(options)}"
     code, report = check(DESIGN, name, tmp_path, capsys, *options, "--json", str(tmp_path / "report.json"))

@@ -99,7 +99,8 @@ def test_durable_fields_are_proved_and_not_trusted(rules: type[Raft], theorem: s
 
 @pytest.mark.slow
 def test_weighted_quorums_must_overlap() -> None:
-    assert proof_of(describe(plain.Weighted), "The counted quorums overlap", "TimeoutNow").verdict == "proved"
+    theorems = sized(["The counted quorums overlap"], plus=["TimeoutNow"])
+    assert proof_of(describe(plain.Weighted), *theorems).verdict == "proved"
     assert proof_of(permissive(plain.HalfTheWeight), "The counted quorums overlap").verdict == "inconclusive"
 
 
@@ -133,8 +134,9 @@ def test_the_proof_of_liveness_says_which_designs_it_does_not_cover() -> None:
 @pytest.mark.parametrize(
     ("rules", "theorem"),
     sized(
-        [(plain.UncappedHeartbeats, HEARTBEAT), (plain.PriorityBeatsTheLog, "RequestVote")],
+        [(plain.UncappedHeartbeats, HEARTBEAT)],
         plus=[
+            (plain.PriorityBeatsTheLog, "RequestVote"),
             (extensions.AlwaysInSync, "AppendEntries"),
             (extensions.OmittingAnyTerm, "AppendEntries"),
             (plain.CommitOnVoteByIndex, "RequestVoteResponse"),
