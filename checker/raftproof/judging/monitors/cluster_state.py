@@ -97,8 +97,9 @@ class ClusterState:
         if not fallbacks:
             return reported
         server = undo_steps([*fallbacks, reported], start.state, self.log_after(reported.log, start, None))
-        self.properties.lose_unsynced(start.server, kept=server.log.common_with(reported.log))
-        self.properties.forget_leadership(start.server, after_term=server.current_term)
+        kept = server.log.common_with(reported.log)
+        self.properties.lose_unsynced(start.server, kept)
+        self.properties.forget_leadership(start.server, server.current_term, kept)
         return server
 
     def with_first_members(self, step: msg.TraceStep) -> msg.TraceStep:

@@ -204,8 +204,8 @@ class SafetyProperties:
         vote = self._votes.get(server)
         guaranteed = max(vote.term if vote else 0, self._acknowledged.get(server, NOTHING_ACKNOWLEDGED).term)
         term = min(before.current_term, max(guaranteed, after.current_term))
-        self.forget_leadership(server, term)
         kept = after.log.common_with(before.log)
+        self.forget_leadership(server, term, kept)
         leads_on = before.leader and after.leader and before.current_term == after.current_term
         if leads_on and self._last_sent.get(term, 0) <= kept < before.log.last:
             # It leads on, but nobody has seen the entries that it has lost, so it may create others in their place.
@@ -220,19 +220,19 @@ class SafetyProperties:
         last = message.prev_index + len(message.entries)
         self._last_sent[message.term] = max(last, self._last_sent.get(message.term, 0))
 
-    def forget_leadership(self, server: str, after_term: int) -> None:
+    def forget_leadership(self, server: str, after_term: int, kept: int) -> None:
         """Forget the entries that `server` created as leader but never sent, in all terms after `after_term`.
 
         The server crashed before these terms reached its disk, and is back in `after_term`. It may therefore lead them
         again and create different entries, which is harmless if nobody saw the old ones. If it sent no AppendEntries at
-        all in a term, we also forget that it led that term.
+        all in a term, we also forget that it led that term. The first `kept` entries are still in its log.
         """
         if server not in self._led_terms or self._led_terms[server].term <= after_term:
             return
         del self._led_terms[server]
         for known in (self._data, self._members):
             for entry in [entry for entry in known if entry.term > after_term]:
-                if self._leaders.get(entry.term) == server and entry.at > self._last_sent.get(entry.term, 0):
+                if self._leaders.get(entry.term) == server and entry.at > max(kept, self._last_sent.get(entry.term, 0)):
                     del known[entry]
         for term in [term for term, leader in self._leaders.items() if leader == server and term > after_term]:
             if term not in self._last_sent:

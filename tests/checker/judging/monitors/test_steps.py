@@ -417,3 +417,25 @@ def test_a_step_may_commit_a_change_and_append_the_next(
     leaves = gets(success("ba", 1, 2), state(1, "a", "leader", commit, 3), log=log(2, LEAVE))
     judgement = judged(tmp_path, [header(configuration_from=configuration_from), *entered, leaves])
     assert judgement.verdict == answer, str(judgement)
+
+
+@pytest.mark.parametrize(("applied", "is_violation"), [("w", False), ("x", True)])
+def test_the_entries_that_outlast_their_forgotten_term_keep_their_commands(tmp_path, applied, is_violation) -> None:
+    """A sole voter's entries reach its disk, but its term does not. So it leads that term again."""
+    entries = [entry(1, "w"), entry(1)]
+
+    def of_a(event: str, term: int, role: str, commit: int, last: int, **more: Any) -> Record:
+        return step("a", event, state(term, "a" if term else None, role, commit, last), **more)
+
+    records = [
+        header(servers=["a"], pending_writes=True),
+        of_a("start", 0, "follower", 0, 0, pending=0),
+        of_a("timeout", 1, "leader", 0, 1, log=log(0, entries[0]), pending=1),
+        of_a("complete", 1, "leader", 0, 1, pending=0, disk={"term": 0, "vote": None, "log": log(0, entries[0])}),
+        of_a("start", 0, "follower", 0, 1, pending=0),
+        of_a("timeout", 1, "leader", 0, 2, log=log(1, entries[1]), pending=1, disk={"term": 1, "vote": "a"}),
+        of_a("complete", 1, "leader", 2, 2, pending=0, disk={"term": 1, "vote": "a", "log": log(1, entries[1])})
+        | {"applied": log(0, entry(1, applied), entries[1])},
+    ]
+    judgement = judged(tmp_path, records)
+    assert (judgement.verdict == "reject") == is_violation, str(judgement)
