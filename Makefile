@@ -75,6 +75,7 @@ docs: $(VENV)/installed-docs
 RELEASE_PIP := $(BIN)/python -m pip --python build/release/bin/python --disable-pip-version-check
 RELEASE_INSTALL := $(RELEASE_PIP) install --quiet --no-compile
 RELEASE_TEST := SOAK=1 EXAMPLES_PYTHON="$(CURDIR)/build/release/bin/python" $(BIN)/python -m pytest --quiet
+TUTORIALS ?= tutorials
 
 # `build` makes each wheel from its sdist. The library is tried first, while the tools' dependencies are still absent.
 # Then come the tools and their tutorials, without raftserver, and last the server with its own.
@@ -89,7 +90,7 @@ release-files: $(VENV)/installed-dev
 	$(RELEASE_INSTALL) dist/raftproof-*.whl
 	build/release/bin/python -I tests/system/bare_wheel.py
 	$(RELEASE_INSTALL) "$$(echo dist/raftproof-*.whl)[testing]"
-	$(RELEASE_TEST) tests/structure/test_examples.py -k tutorials
+	$(RELEASE_TEST) tests/structure/test_examples.py -k "$(TUTORIALS)"
 	$(RELEASE_INSTALL) "$$(echo dist/raftproof-*.whl)[explorer]" "$$(echo dist/raftserver-*.whl)[all]"
 	$(RELEASE_TEST) tests/structure/test_examples.py -k run.md
 	$(RELEASE_TEST) tests/checker/checking/explorer/test_browser.py -k test_elect_commit
