@@ -76,7 +76,7 @@ def test_random_runs_delete_false_guesses() -> None:
     def facts(rules: type[Raft]) -> set[str]:
         return {guess.fact for guess in guesses_about(describe(rules)).open if not guess.when}
 
-    assert "acknowledgement" in facts(plain.EtcdHeartbeats) - facts(plain.UncappedHeartbeats)
+    assert facts(plain.EtcdHeartbeats) - facts(plain.UncappedHeartbeats) == {"acknowledgement"}
     assert {"committed index", "election"} < facts(plain.UncappedHeartbeats)
 
 
