@@ -285,4 +285,5 @@ def test_a_bug_in_the_members_gives_at_most_three_findings_and_a_stall(name: str
         lambda seed: judge_adapter(adapter, effort=0.02, seed=seed, workers=1), lambda one: one.findings
     )
     stalls = sum(finding.kind == "stall" for finding in judgement.findings)  # never merged with a safety violation
-    assert (len(judgement.findings) - stalls <= 3, stalls <= 1) == (True, True), str(judgement)
+    assert stalls <= 1, str(judgement)
+    assert len(judgement.findings) - stalls <= 3, str(judgement)
