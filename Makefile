@@ -75,6 +75,7 @@ docs: $(VENV)/installed-docs
 RELEASE_PIP := $(BIN)/python -m pip --python build/release/bin/python --disable-pip-version-check
 RELEASE_INSTALL := $(RELEASE_PIP) install --quiet --no-compile
 RELEASE_TEST := SOAK=1 EXAMPLES_PYTHON="$(CURDIR)/build/release/bin/python" $(BIN)/python -m pytest --quiet
+# Selects tutorials as `pytest -k` does, because .ci/run has time for only one.
 TUTORIALS ?= tutorials
 
 # `build` makes each wheel from its sdist. The library is tried first, while the tools' dependencies are still absent.
