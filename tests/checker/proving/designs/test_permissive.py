@@ -166,14 +166,16 @@ def test_a_failed_proof_shows_a_run_that_violates_safety(tmp_path: Path, capsys:
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "rules",
-    [
-        f"{extensions.SYNCED}:SyncedFollowers",
-        f"{extensions.OMITTING}:CommittingFollowers",
-        *(
-            f"{plain.__name__}:{name}"
-            for name in ("CommitOnVote", "EtcdHeartbeats", "AcceptedTerm", "Priorities", "Weighted")
-        ),
-    ],
+    sized(
+        [f"{extensions.OMITTING}:CommittingFollowers"],
+        plus=[
+            f"{extensions.SYNCED}:SyncedFollowers",
+            *(
+                f"{plain.__name__}:{name}"
+                for name in ("CommitOnVote", "EtcdHeartbeats", "AcceptedTerm", "Priorities", "Weighted")
+            ),
+        ],
+    ),
     ids=lambda rules: rules.rpartition(":")[2],
 )
 def test_the_whole_proof_of_a_design(rules: str, capsys: pytest.CaptureFixture[str]) -> None:
